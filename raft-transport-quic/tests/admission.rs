@@ -10,8 +10,8 @@ use raft_transport_quic::{CloseCode, QuicTransport};
 
 use crate::authority::Authority;
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, hello, send_raw, start, start_with,
-    until_true,
+    ONE, TWO, assert_closed, configure, connect, dial_with, hello, patient, start_with,
+    start_with_peer, until_true,
 };
 
 const THREE: NodeId = NodeId(3);
@@ -19,10 +19,8 @@ const THREE: NodeId = NodeId(3);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_is_not_a_configured_peer_is_refused_with_a_reason() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let connection = dial(&ca, THREE, &two).await;
-    send_raw(&connection, &hello()).await.unwrap();
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
+    let connection = dial_with(&ca, THREE, &two, &hello()).await;
     assert_closed(&connection, CloseCode::NotAPeer, "node 3 is not among the peers of node 2")
         .await;
     // The node counts the refusal after it has closed the connection.
@@ -88,17 +86,17 @@ async fn dial_from(
     tls: &TlsIdentity,
     node: SocketAddr,
 ) -> Result<Connection, ConnectionError> {
-    let endpoint = Endpoint::client((IpAddr::from(source), 0).into()).unwrap();
-    let config = client_config(tls, Protocol::Peer).unwrap();
-    endpoint.connect_with(config, node, SERVER_NAME).unwrap().await
+    connect(source.into(), client_config(tls, Protocol::Peer).unwrap(), node).await
 }
 
-fn node_with_limits(total: usize, per_source: usize, tls: TlsIdentity) -> Arc<QuicTransport> {
-    let mut config = config(TWO, tls);
-    config.handshake_timeout = WAIT_MAX;
+/// Starts node 2, whose peer is node 1.
+fn node_with_limits(ca: &Authority, total: usize, per_source: usize) -> Arc<QuicTransport> {
+    let mut config = patient(ca, TWO);
     config.handshakes_max = total;
     config.handshakes_per_source_max = per_source;
-    start_with(config).0
+    let (two, _) = start_with(config);
+    configure(&two, ONE);
+    two
 }
 
 /// A handshake can be started without a certificate, from many validated addresses.
@@ -106,8 +104,7 @@ fn node_with_limits(total: usize, per_source: usize, tls: TlsIdentity) -> Arc<Qu
 async fn handshakes_from_other_addresses_do_not_use_up_the_reserve_of_a_peer() {
     const PEER: [u8; 4] = [127, 0, 0, 1];
     let ca = Authority::new("ours");
-    let two = node_with_limits(4, 4, ca.node(TWO));
-    configure(&two, ONE);
+    let two = node_with_limits(&ca, 4, 4);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(4);
     until_true(&two, || two.accept_counts().handshakes >= 4).await;
@@ -121,8 +118,7 @@ async fn handshakes_from_other_addresses_do_not_use_up_the_reserve_of_a_peer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_source_address_does_not_use_up_all_handshakes() {
     let ca = Authority::new("ours");
-    let two = node_with_limits(16, 4, ca.node(TWO));
-    configure(&two, ONE);
+    let two = node_with_limits(&ca, 16, 4);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(20);
     until_true(&two, || two.accept_counts().handshakes >= 4).await;

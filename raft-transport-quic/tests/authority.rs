@@ -1,12 +1,13 @@
 //! A certificate authority for tests.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raft_core::{ClusterId, NodeId};
 use raft_transport_quic::tls::issuer::{self, Template, revocation_list};
-use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsFiles, TlsIdentity};
+use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsFiles, TlsIdentity, TlsLoader};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use tempfile::TempDir;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -18,6 +19,24 @@ pub(crate) struct Issued {
     pub(crate) certificate: String,
     pub(crate) key: String,
     pub(crate) serial: u64,
+}
+
+/// The files of a certificate, in a temporary directory.
+pub(crate) struct Stored {
+    pub(crate) files: TlsFiles,
+    /// Where revocation lists may be written.
+    pub(crate) lists: PathBuf,
+    _directory: TempDir,
+}
+
+pub(crate) const fn holder(node: NodeId) -> PeerIdentity {
+    PeerIdentity::Node { cluster: CLUSTER, node }
+}
+
+pub(crate) fn files_in(directory: &Path) -> TlsFiles {
+    let [ca, certificate, key] =
+        ["ca.pem", "node.pem", "node.key"].map(|file| directory.join(file));
+    TlsFiles { ca, certificate, key }
 }
 
 impl Authority {
@@ -82,12 +101,32 @@ impl Issued {
     }
 
     pub(crate) fn load(&self) -> Result<TlsIdentity, TlsError> {
-        let [ca, certificate, key] = ["ca.pem", "node.pem", "node.key"].map(PathBuf::from);
-        TlsIdentity::from_pem(
-            &TlsFiles { ca, certificate, key },
-            self.ca.as_bytes(),
-            self.certificate.as_bytes(),
-            self.key.as_bytes(),
-        )
+        let [ca, certificate, key] = [&self.ca, &self.certificate, &self.key].map(String::as_bytes);
+        TlsIdentity::from_pem(&files_in(Path::new("")), ca, certificate, key)
+    }
+
+    pub(crate) fn write(&self, files: &TlsFiles) {
+        std::fs::write(&files.ca, &self.ca).unwrap();
+        std::fs::write(&files.certificate, &self.certificate).unwrap();
+        std::fs::write(&files.key, &self.key).unwrap();
+    }
+
+    pub(crate) fn store(&self) -> Stored {
+        let directory = tempfile::tempdir().unwrap();
+        let (files, lists) = (files_in(directory.path()), directory.path().join("revoked.pem"));
+        self.write(&files);
+        Stored { files, lists, _directory: directory }
+    }
+}
+
+impl Stored {
+    pub(crate) fn load(&self) -> TlsLoader {
+        TlsLoader::load(self.files.clone(), None).unwrap()
+    }
+
+    /// Writes these revocation lists, and loads the files with them.
+    pub(crate) fn load_with_lists(&self, lists: &str) -> Result<TlsLoader, TlsError> {
+        std::fs::write(&self.lists, lists).unwrap();
+        TlsLoader::load(self.files.clone(), Some(self.lists.clone()))
     }
 }

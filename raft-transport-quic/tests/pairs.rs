@@ -7,14 +7,15 @@ use std::time::Duration;
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::Message;
 use raft_core::ports::Transport;
-use raft_transport_quic::tls::{PeerIdentity, Protocol};
+use raft_transport_quic::tls::Protocol;
 use raft_transport_quic::{CloseCode, PeerCounts, QuicTransport};
 use tokio::time::timeout;
 
-use crate::authority::{Authority, CLUSTER};
+use crate::authority::{Authority, holder};
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, config, configure, dial, frame, hello, hello_after_restart,
-    hello_numbered, listen, raw_dial_from, send_raw, set_peer, start, start_with, vote,
+    Counting, ONE, TWO, WAIT_MAX, config, configure, dial, dial_with, hello, hello_after_restart,
+    hello_numbered, patient, raw_dial_from, send_raw, set_peer, start_dialling, start_with,
+    start_with_peer, vote, with_vote,
 };
 
 async fn accept(endpoint: &Endpoint) -> Connection {
@@ -53,20 +54,15 @@ fn only_counts(transport: &QuicTransport) -> PeerCounts {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lower_node_uses_no_other_connection_while_it_offers_its_own() {
     let ca = Authority::new("ours");
-    let two = listen(&ca, TWO);
-    let mut patient = config(ONE, ca.node(ONE));
-    patient.handshake_timeout = WAIT_MAX;
-    let (one, inbox) = start_with(patient);
-    set_peer(&one, TWO, two.local_addr().unwrap());
+    let (one, inbox, two) = start_dialling(&ca, patient(&ca, ONE), TWO);
     let offered = accept(&two).await;
     receive_sequence(&offered).await.unwrap();
 
-    let dialled = dial(&ca, TWO, &one).await;
-    send_raw(&dialled, &hello_numbered(1)).await.unwrap();
+    let dialled = dial_with(&ca, TWO, &one, &hello_numbered(1)).await;
     let end = receive_sequence(&dialled).await.expect_err("a hello on a second connection");
     assert!(is_replaced(&end), "{end}");
 
-    let bytes = [hello_numbered(2), frame(&vote(TWO, ONE))].concat();
+    let bytes = with_vote(&hello_numbered(2), TWO, ONE);
     send_raw(&offered, &bytes).await.unwrap();
     inbox.wait("the message on the offered connection", |seen| seen.messages == 1);
     let PeerCounts { connections, losses, failed_dials, .. } = only_counts(&one);
@@ -78,17 +74,15 @@ async fn lower_node_uses_no_other_connection_while_it_offers_its_own() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lower_node_gives_up_its_offer_when_the_hello_of_the_peer_is_overdue() {
     let ca = Authority::new("ours");
-    let two = listen(&ca, TWO);
-    let mut patient = config(ONE, ca.node(ONE));
-    patient.handshake_timeout = WAIT_MAX / 3;
-    let (one, inbox) = start_with(patient);
-    set_peer(&one, TWO, two.local_addr().unwrap());
+    let mut config = config(ONE, ca.node(ONE));
+    config.handshake_timeout = WAIT_MAX / 3;
+    let (one, inbox, two) = start_dialling(&ca, config, TWO);
     let offered = accept(&two).await;
     receive_sequence(&offered).await.unwrap();
     // Node 2 sends no hello on it, and its next process dials until it is accepted.
     let accepted = loop {
         let dialled = dial(&ca, TWO, &one).await;
-        let bytes = [hello_after_restart(), frame(&vote(TWO, ONE))].concat();
+        let bytes = with_vote(&hello_after_restart(), TWO, ONE);
         // Fails if the connection was refused already.
         let _ = send_raw(&dialled, &bytes).await;
         if receive_sequence(&dialled).await.is_ok() {
@@ -105,9 +99,7 @@ async fn lower_node_gives_up_its_offer_when_the_hello_of_the_peer_is_overdue() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lower_node_accepts_connections_again_after_its_offer_has_failed() {
     let ca = Authority::new("ours");
-    let two = listen(&ca, TWO);
-    let (one, inbox) = start(ONE, ca.node(ONE));
-    set_peer(&one, TWO, two.local_addr().unwrap());
+    let (one, inbox, two) = start_dialling(&ca, config(ONE, ca.node(ONE)), TWO);
     let offered = accept(&two).await;
     let first = receive_sequence(&offered).await.unwrap();
     // Further dials of node 1 get no response.
@@ -115,8 +107,7 @@ async fn lower_node_accepts_connections_again_after_its_offer_has_failed() {
     offered.close(CloseCode::Shutdown.into(), b"closed before the hello");
     inbox.wait("the failure of the dial", |seen| seen.unreachable > 0);
 
-    let dialled = dial(&ca, TWO, &one).await;
-    send_raw(&dialled, &[hello_numbered(1), frame(&vote(TWO, ONE))].concat()).await.unwrap();
+    let dialled = dial_with(&ca, TWO, &one, &with_vote(&hello_numbered(1), TWO, ONE)).await;
     assert!(receive_sequence(&dialled).await.unwrap() > first);
     inbox.wait("the message on the accepted connection", |seen| seen.messages == 1);
 }
@@ -126,14 +117,11 @@ async fn lower_node_accepts_connections_again_after_its_offer_has_failed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn higher_node_drops_its_dial_when_the_lower_node_offers_a_connection() {
     let ca = Authority::new("ours");
-    let one = listen(&ca, ONE);
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    set_peer(&two, ONE, one.local_addr().unwrap());
+    let (two, inbox, one) = start_dialling(&ca, config(TWO, ca.node(TWO)), ONE);
     let dialled_by_two = accept(&one).await;
     let offered = receive_sequence(&dialled_by_two).await.unwrap();
 
-    let chosen = dial(&ca, ONE, &two).await;
-    send_raw(&chosen, &[hello_numbered(1), frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    let chosen = dial_with(&ca, ONE, &two, &with_vote(&hello_numbered(1), ONE, TWO)).await;
     assert!(receive_sequence(&chosen).await.unwrap() > offered);
     assert_replaced(&dialled_by_two).await;
     inbox.wait("the message on the chosen connection", |seen| seen.messages == 1);
@@ -146,21 +134,17 @@ async fn higher_node_drops_its_dial_when_the_lower_node_offers_a_connection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_later_hello_replaces_a_connection_in_use() {
     let ca = Authority::new("ours");
-    let one = listen(&ca, ONE);
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    set_peer(&two, ONE, one.local_addr().unwrap());
+    let (two, inbox, one) = start_dialling(&ca, config(TWO, ca.node(TWO)), ONE);
     let used = accept(&one).await;
-    send_raw(&used, &[hello_numbered(2), frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    send_raw(&used, &with_vote(&hello_numbered(2), ONE, TWO)).await.unwrap();
     inbox.wait("a message on the connection in use", |seen| seen.messages == 1);
     for sequence in [1, 2] {
-        let late = dial(&ca, ONE, &two).await;
-        send_raw(&late, &hello_numbered(sequence)).await.unwrap();
+        let late = dial_with(&ca, ONE, &two, &hello_numbered(sequence)).await;
         assert_replaced(&late).await;
         assert_eq!(used.close_reason(), None, "replaced by hello {sequence}");
     }
     // Node 1 has lost its side of the connection.
-    let later = dial(&ca, ONE, &two).await;
-    send_raw(&later, &[hello_numbered(3), frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    let later = dial_with(&ca, ONE, &two, &with_vote(&hello_numbered(3), ONE, TWO)).await;
     assert_replaced(&used).await;
     inbox.wait("a message on the later connection", |seen| seen.messages == 2);
 }
@@ -171,15 +155,13 @@ async fn only_a_later_hello_replaces_a_connection_in_use() {
 async fn restarted_peer_replaces_the_connection_of_its_earlier_process() {
     let ca = Authority::new("ours");
     for (node, peer) in [(ONE, TWO), (TWO, ONE)] {
-        let (transport, inbox) = start(node, ca.node(node));
-        configure(&transport, peer);
-        let earlier = dial(&ca, peer, &transport).await;
-        send_raw(&earlier, &[hello_numbered(9), frame(&vote(peer, node))].concat()).await.unwrap();
+        let (transport, inbox) = start_with_peer(&ca, node, peer);
+        let earlier =
+            dial_with(&ca, peer, &transport, &with_vote(&hello_numbered(9), peer, node)).await;
         inbox.wait("a message of the earlier process", |seen| seen.messages == 1);
 
-        let later = dial(&ca, peer, &transport).await;
-        let bytes = [hello_after_restart(), frame(&vote(peer, node))].concat();
-        send_raw(&later, &bytes).await.unwrap();
+        let later =
+            dial_with(&ca, peer, &transport, &with_vote(&hello_after_restart(), peer, node)).await;
         assert_replaced(&earlier).await;
         inbox.wait("a message of the later process", |seen| seen.messages == 2);
     }
@@ -191,18 +173,15 @@ async fn restarted_peer_replaces_the_connection_of_its_earlier_process() {
 async fn member_at_the_address_in_the_peer_set_is_kept_and_not_a_copy_at_the_further_one() {
     let ca = Authority::new("ours");
     let (new, old) = (Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2));
-    let two = listen(&ca, TWO);
     let silent = UdpSocket::bind((old, 0)).unwrap();
-    let mut config = config(ONE, ca.node(ONE));
-    config.handshake_timeout = WAIT_MAX;
+    let mut config = patient(&ca, ONE);
     config.further_addresses = [(TWO, silent.local_addr().unwrap().to_string())].into();
-    let (one, _) = start_with(config);
-    set_peer(&one, TWO, two.local_addr().unwrap());
+    let (one, _, two) = start_dialling(&ca, config, TWO);
     accept(&two).await.close(CloseCode::Shutdown.into(), b"node 2 restarts");
     silent.set_read_timeout(Some(WAIT_MAX)).unwrap();
     silent.recv(&mut [0; 2048]).expect("the old machine is dialled next");
 
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: TWO });
+    let issued = ca.issue_to(&holder(TWO));
     let connect = async |from, hello: Vec<u8>| {
         let dialled = raw_dial_from(from, Some(&issued), Protocol::Peer, one.local_addr());
         let connection = dialled.await.unwrap();
@@ -250,11 +229,7 @@ async fn nodes_that_dial_each_other_at_once_use_one_connection() {
     const PAIRS: usize = 50;
     let ca = Authority::new("ours");
     // With the default timeout a hello is overdue after half a second, and its connection is replaced.
-    let start_patient = |node| {
-        let (mut config, inbox) = (config(node, ca.node(node)), Arc::new(Counting::default()));
-        config.handshake_timeout = WAIT_MAX;
-        (QuicTransport::start(config, inbox.clone()).unwrap(), inbox)
-    };
+    let start_patient = |node| start_with(patient(&ca, node));
     for pair in 0..PAIRS {
         let ((one, inbox_one), (two, inbox_two)) = (start_patient(ONE), start_patient(TWO));
         set_peer(&two, ONE, one.local_addr());

@@ -19,10 +19,10 @@ use raft_transport_quic::{
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
-use crate::authority::{Authority, CLUSTER, Issued};
+use crate::authority::{Authority, CLUSTER, Issued, holder};
 use crate::firewall::{Firewall, Rules, with_tcp_port};
-use crate::raw::{Counting, ONE, TWO, WAIT_MAX, close_reason, raw_dial, vote};
-use crate::renewal::write;
+use crate::raw::{Counting, ONE, TWO, WAIT_MAX, close_reason, raw_dial, start_with, vote};
+use crate::renewal::reload;
 
 /// The sockets of this machine, with a name server of the test: `node-N.test` is 127.0.0.N.
 #[derive(Debug)]
@@ -51,14 +51,9 @@ fn ip(node: NodeId) -> IpAddr {
     Ipv4Addr::new(127, 0, 0, u8::try_from(node.get()).unwrap()).into()
 }
 
-fn holder(node: NodeId) -> PeerIdentity {
-    PeerIdentity::Node { cluster: CLUSTER, node }
-}
-
 fn load(issued: &Issued, holder: PeerIdentity) -> TlsIdentity {
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(issued, directory.path());
-    TlsLoader::load_as(holder, files, None, None).unwrap().identity().clone()
+    let stored = issued.store();
+    TlsLoader::load_as(holder, stored.files.clone(), None, None).unwrap().identity().clone()
 }
 
 fn by_address() -> PeerRules {
@@ -106,9 +101,8 @@ fn under(rules: PeerRules, mut config: QuicConfig) -> QuicConfig {
 /// Lets a node dial another one, which it takes for node 2 and whose only peer is node 1. Returns why that fails.
 fn dial(dialling: QuicConfig, accepting: QuicConfig) -> Result<(), String> {
     let (from, host) = (dialling.node, format!("node-{}.test", accepting.node));
-    let [sent, received] = [(); 2].map(|()| Arc::new(Counting::default()));
-    let dialling = QuicTransport::start(dialling, sent.clone()).unwrap();
-    let accepting = QuicTransport::start(accepting, received.clone()).unwrap();
+    let (dialling, _) = start_with(dialling);
+    let (accepting, received) = start_with(accepting);
     // The dials of the accepting node get no response.
     let silent = UdpSocket::bind((ip(ONE), 0)).unwrap();
     let port = silent.local_addr().unwrap().port();
@@ -232,7 +226,7 @@ async fn nodes_with_different_rules_refuse_each_other_with_a_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn identity_in_a_certificate_counts_although_none_is_required() {
     let ca = Authority::new("ours");
-    let two = QuicTransport::start(usual(&ca, TWO), Arc::new(Counting::default())).unwrap();
+    let (two, _) = start_with(usual(&ca, TWO));
     let client = ca.issue_to(&PeerIdentity::Client { cluster: CLUSTER, name: "web".to_owned() });
     let connection = raw_dial(Some(&client), Protocol::Peer, two.local_addr()).await;
     let mut stream = connection.as_ref().unwrap().open_uni().await.unwrap();
@@ -249,7 +243,7 @@ async fn identity_in_a_certificate_counts_although_none_is_required() {
 #[tokio::test]
 async fn source_is_the_address_of_the_handshake_although_the_connection_has_moved() {
     let ca = Authority::new("ours");
-    let two = QuicTransport::start(usual(&ca, TWO), Arc::new(Counting::default())).unwrap();
+    let (two, _) = start_with(usual(&ca, TWO));
     let bind = async |host| tokio::net::UdpSocket::bind((ip(NodeId(host)), 0)).await.unwrap();
     let (outer, first, named) = (bind(1).await, bind(9).await, bind(1).await);
     let relay = async {
@@ -292,11 +286,8 @@ async fn source_is_the_address_of_the_handshake_although_the_connection_has_move
 #[test]
 fn certificate_without_an_identity_is_renewed_and_revoked_by_a_list_in_der() {
     let ca = Authority::new("ours");
-    let directory = tempfile::tempdir().unwrap();
-    let (files, list) = (
-        write(&ca.issue_for_hosts("a", &["a.test"]), directory.path()),
-        directory.path().join("crl"),
-    );
+    let stored = ca.issue_for_hosts("a", &["a.test"]).store();
+    let (files, list) = (stored.files.clone(), stored.lists.with_file_name("crl"));
     let revoke = |revoked: &[&Issued]| {
         let der =
             CertificateRevocationListDer::from_pem_slice(ca.revocation_list(revoked).as_bytes());
@@ -306,10 +297,9 @@ fn certificate_without_an_identity_is_renewed_and_revoked_by_a_list_in_der() {
     let mut loader = TlsLoader::load_as(holder(ONE), files, Some(list.clone()), None).unwrap();
     let other = ca.issue_for_hosts("other", &[]);
     assert_eq!(loader.identity().refusal_of(&load(&other, holder(TWO))), None);
-    write(&ca.issue_for_hosts("b", &["b.test"]), directory.path());
+    ca.issue_for_hosts("b", &["b.test"]).write(&stored.files);
     revoke(&[&other]);
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    reload(&mut loader).unwrap();
     assert!(loader.identity().is_valid_for_host("b.test"));
     assert!(loader.identity().refusal_of(&load(&other, holder(TWO))).unwrap().contains("revoked"));
 }
@@ -329,7 +319,7 @@ fn members() -> Vec<ClusterMember> {
 /// A node that lists these members as of this version, and its address.
 fn listing(config: QuicConfig, version: u64) -> (Arc<QuicTransport>, String) {
     let node = config.node;
-    let transport = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+    let (transport, _) = start_with(config);
     transport.list_members_with(move || (LogIndex(version), members()));
     let address = format!("node-{node}.test:{}", transport.local_addr().port());
     (transport, address)

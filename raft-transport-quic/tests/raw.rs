@@ -11,12 +11,12 @@ use raft_core::{
     AppendEntries, Body, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice, Message, NodeId,
     RequestVoteResponse, Round, Rpc, Term, wire,
 };
-use raft_transport_quic::tls::{PeerIdentity, Protocol, TlsIdentity, server_config};
+use raft_transport_quic::tls::{Protocol, SERVER_NAME, TlsIdentity, server_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicConfig, QuicTransport};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::authority::{Authority, CLUSTER, Issued};
+use crate::authority::{Authority, CLUSTER, Issued, holder};
 
 pub(crate) const ONE: NodeId = NodeId(1);
 pub(crate) const TWO: NodeId = NodeId(2);
@@ -70,6 +70,13 @@ pub(crate) fn config(node: NodeId, tls: TlsIdentity) -> QuicConfig {
     QuicConfig::new(CLUSTER, node, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), tls)
 }
 
+/// The configuration of a node whose handshakes do not time out during a test.
+pub(crate) fn patient(ca: &Authority, node: NodeId) -> QuicConfig {
+    let mut config = config(node, ca.node(node));
+    config.handshake_timeout = WAIT_MAX;
+    config
+}
+
 pub(crate) fn start(node: NodeId, tls: TlsIdentity) -> (Arc<QuicTransport>, Arc<Counting>) {
     start_with(config(node, tls))
 }
@@ -89,6 +96,17 @@ pub(crate) fn configure(transport: &QuicTransport, peer: NodeId) {
     set_peer(transport, peer, "127.0.0.1:1");
 }
 
+/// Starts a node whose only peer has an address at which no node listens.
+pub(crate) fn start_with_peer(
+    ca: &Authority,
+    node: NodeId,
+    peer: NodeId,
+) -> (Arc<QuicTransport>, Arc<Counting>) {
+    let (transport, inbox) = start(node, ca.node(node));
+    configure(&transport, peer);
+    (transport, inbox)
+}
+
 /// Waits until a condition holds. The failure shows the status of this transport.
 pub(crate) async fn until_true(transport: &QuicTransport, holds: impl Fn() -> bool) {
     let began = Instant::now();
@@ -103,6 +121,18 @@ pub(crate) async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus
     until_true(transport, || transport.status().iter().all(&wanted)).await;
 }
 
+/// Starts a node that dials an endpoint in the place of its peer.
+pub(crate) fn start_dialling(
+    ca: &Authority,
+    config: QuicConfig,
+    peer: NodeId,
+) -> (Arc<QuicTransport>, Arc<Counting>, Endpoint) {
+    let endpoint = listen(ca, peer);
+    let (transport, inbox) = start_with(config);
+    set_peer(&transport, peer, endpoint.local_addr().unwrap());
+    (transport, inbox, endpoint)
+}
+
 /// An endpoint in the place of the peer, which accepts the dials of the node under test.
 pub(crate) fn listen(ca: &Authority, node: NodeId) -> Endpoint {
     let tls = server_config(&ca.node(node), Protocol::Peer).unwrap();
@@ -111,8 +141,20 @@ pub(crate) fn listen(ca: &Authority, node: NodeId) -> Endpoint {
 
 /// Dials the node under test in the place of a peer.
 pub(crate) async fn dial(ca: &Authority, node: NodeId, to: &QuicTransport) -> Connection {
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node });
+    let issued = ca.issue_to(&holder(node));
     raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap()
+}
+
+/// As [`dial`], and sends these bytes on the first stream.
+pub(crate) async fn dial_with(
+    ca: &Authority,
+    node: NodeId,
+    to: &QuicTransport,
+    bytes: &[u8],
+) -> Connection {
+    let connection = dial(ca, node, to).await;
+    send_raw(&connection, bytes).await.unwrap();
+    connection
 }
 
 /// Dials with this certificate or none, and accepts any certificate.
@@ -139,17 +181,24 @@ pub(crate) async fn raw_dial_from(
         .with_custom_certificate_verifier(Arc::new(AcceptsAnyCertificate));
     let mut config = match issued {
         Some(issued) => {
-            let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
             let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-            builder.with_client_auth_cert(vec![chain], key).unwrap()
+            builder.with_client_auth_cert(vec![issued.certificate_der()], key).unwrap()
         }
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![protocol.alpn().to_vec()];
     let crypto = quinn::crypto::rustls::QuicClientConfig::try_from(config).unwrap();
-    let config = quinn::ClientConfig::new(Arc::new(crypto));
+    connect(from, quinn::ClientConfig::new(Arc::new(crypto)), to).await
+}
+
+/// Dials from an endpoint of its own at this address.
+pub(crate) async fn connect(
+    from: Ipv4Addr,
+    config: quinn::ClientConfig,
+    to: SocketAddr,
+) -> Result<Connection, quinn::ConnectionError> {
     let endpoint = Endpoint::client((from, 0).into()).unwrap();
-    endpoint.connect_with(config, to, "raft.internal").unwrap().await
+    endpoint.connect_with(config, to, SERVER_NAME).unwrap().await
 }
 
 /// The reason with which the other side closes a connection, during or after the handshake.
@@ -219,6 +268,11 @@ pub(crate) fn frame(message: &Message) -> Vec<u8> {
     let mut content = Vec::new();
     wire::encode(message, &mut content);
     framed(&content)
+}
+
+/// A hello, and one message behind it.
+pub(crate) fn with_vote(hello: &[u8], from: NodeId, to: NodeId) -> Vec<u8> {
+    [hello, &frame(&vote(from, to))].concat()
 }
 
 /// A message of a kind that this release does not know, from node 1 to node 2.

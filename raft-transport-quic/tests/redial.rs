@@ -6,7 +6,8 @@ use raft_transport_quic::CloseCode;
 
 use crate::authority::Authority;
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, config, hello, listen, send_raw, set_peer, start_with, until_true,
+    ONE, TWO, WAIT_MAX, config, hello, listen, send_raw, set_peer, start_dialling, start_with,
+    until_true,
 };
 
 /// The pauses grow although each connection comes into use. The bound is the least possible sum of
@@ -15,11 +16,9 @@ use crate::raw::{
 async fn pauses_between_dials_grow_while_the_peer_closes_every_connection() {
     const FIRST_PAUSE: Duration = Duration::from_millis(100);
     let ca = Authority::new("ours");
-    let two = listen(&ca, TWO);
     let mut config = config(ONE, ca.node(ONE));
     (config.redial_min, config.redial_max) = (FIRST_PAUSE, 100 * FIRST_PAUSE);
-    let (one, _) = start_with(config);
-    set_peer(&one, TWO, two.local_addr().unwrap());
+    let (one, _, two) = start_dialling(&ca, config, TWO);
     let mut first = None;
     for count in 1..=6 {
         let connection = two.accept().await.unwrap().await.unwrap();

@@ -3,17 +3,16 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use quinn::Endpoint;
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{ClusterId, LogIndex, Message, NodeId, wire};
 use raft_transport_quic::tls::{PeerIdentity, Protocol, TlsError, TlsIdentity, client_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport, TransportError};
 
-use crate::authority::{Authority, CLUSTER, Issued};
+use crate::authority::{Authority, CLUSTER, Issued, files_in, holder};
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, assert_closed, close_reason, config, configure, dial, frame,
+    Counting, ONE, TWO, WAIT_MAX, assert_closed, close_reason, config, connect, dial_with, frame,
     frame_of_unknown_kind, framed, hello, hello_of, raw_dial, send_raw, set_peer, start,
-    start_with, vote,
+    start_with, start_with_peer, vote, with_vote,
 };
 
 /// Node 1 dials this address as the one of node 2. Returns its status after the dial has failed.
@@ -24,6 +23,11 @@ fn failed_dial(tls: TlsIdentity, address: SocketAddr) -> PeerStatus {
     let status = one.status().remove(0);
     assert!(!status.connected && status.counts.failed_dials > 0, "{status:?}");
     status
+}
+
+/// The reason with which a node refuses a peer that has this certificate.
+async fn refusal(issued: &Issued, by: &QuicTransport) -> String {
+    close_reason(raw_dial(Some(issued), Protocol::Peer, by.local_addr()).await).await
 }
 
 fn assert_error_contains(status: &PeerStatus, expected: &[&str]) {
@@ -50,7 +54,7 @@ async fn dialling_node_of_another_authority_receives_the_reason() {
     let (ours, other) = (Authority::new("ours"), Authority::new("authority of others"));
     let (two, _inbox) = start(TWO, ours.node(TWO));
     // Its certificate is issued by an authority that node 2 does not trust.
-    let name = PeerIdentity::Node { cluster: CLUSTER, node: ONE };
+    let name = holder(ONE);
     let untrusted = other.issue_to(&name).with_trusted(&ours).load().unwrap();
     let status = failed_dial(untrusted, two.local_addr());
     assert_error_contains(
@@ -82,13 +86,12 @@ async fn dial_that_reaches_another_cluster_reports_its_name() {
 async fn expired_and_not_yet_valid_certificates_are_refused_with_their_dates() {
     let ca = Authority::new("ours");
     let (two, inbox) = start(TWO, ca.node(TWO));
-    let uri = PeerIdentity::Node { cluster: CLUSTER, node: ONE }.to_string();
+    let uri = holder(ONE).to_string();
     for (first, last, expected) in
         [(2001, 2002, ["expired on", "2002"]), (2400, 2500, ["not valid before", "2400"])]
     {
         let issued = ca.issue_for_years(&[&uri], first, last);
-        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await;
-        let end = close_reason(connection).await;
+        let end = refusal(&issued, &two).await;
         for word in expected.iter().chain(&["node/1"]) {
             assert!(end.contains(word), "{word:?} is not in {end:?}");
         }
@@ -103,7 +106,7 @@ async fn connection_without_a_certificate_is_refused() {
     let connection = raw_dial(None, Protocol::Peer, two.local_addr()).await;
     if let Ok(connection) = &connection {
         // These bytes are sent before the refusal has arrived, and must not be read.
-        let _ = send_raw(connection, &[hello(), frame(&vote(ONE, TWO))].concat()).await;
+        let _ = send_raw(connection, &with_vote(&hello(), ONE, TWO)).await;
     }
     let end = close_reason(connection).await;
     assert!(end.contains("no certificates"), "{end}");
@@ -116,17 +119,14 @@ async fn client_at_the_peer_port_is_refused_with_the_right_port() {
     let (two, inbox) = start(TWO, ca.node(TWO));
     let client = PeerIdentity::Client { cluster: CLUSTER, name: "ops".to_owned() };
     let identity = ca.issue_to(&client).load().unwrap();
-    let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let dialled = client_config(&identity, Protocol::Client).unwrap();
-    let connection =
-        endpoint.connect_with(dialled, two.local_addr(), "raft.internal").unwrap().await;
+    let connection = connect(Ipv4Addr::LOCALHOST, dialled, two.local_addr()).await;
     let end = close_reason(connection).await;
     assert!(end.contains("clients use the client address"), "{end}");
 
     // The right protocol with the certificate of a client.
     let issued = ca.issue_to(&client);
-    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await;
-    let end = close_reason(connection).await;
+    let end = refusal(&issued, &two).await;
     assert!(end.contains("expected the certificate of a node"), "{end}");
     assert_eq!(inbox.messages(), 0);
 }
@@ -135,15 +135,14 @@ async fn client_at_the_peer_port_is_refused_with_the_right_port() {
 async fn certificate_without_exactly_one_name_is_refused() {
     let ca = Authority::new("ours");
     let (two, _inbox) = start(TWO, ca.node(TWO));
-    let uri = PeerIdentity::Node { cluster: CLUSTER, node: ONE }.to_string();
-    let other = PeerIdentity::Node { cluster: CLUSTER, node: NodeId(3) }.to_string();
+    let uri = holder(ONE).to_string();
+    let other = holder(NodeId(3)).to_string();
     let bad = "raft://cluster/node/one";
     for (uris, word) in
         [(vec![], "has no subject"), (vec![uri.as_str(), &other], "several"), (vec![bad], bad)]
     {
         let issued = ca.issue(&uris);
-        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await;
-        let end = close_reason(connection).await;
+        let end = refusal(&issued, &two).await;
         assert!(end.contains(word), "{word:?} is not in {end:?}");
         let error = issued.load().unwrap_err();
         assert!(matches!(error, TlsError::NoIdentity { .. }), "{error}");
@@ -154,8 +153,7 @@ async fn certificate_without_exactly_one_name_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn protocol_violation_closes_the_connection_with_a_code_and_a_reason() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
     let three = NodeId(3);
     let foreign = Message { cluster: ClusterId(5), ..vote(ONE, TWO) };
     let mut trailing = frame(&vote(ONE, TWO))[4..].to_vec();
@@ -174,8 +172,7 @@ async fn protocol_violation_closes_the_connection_with_a_code_and_a_reason() {
     ];
     let count = cases.len();
     for (bad, code, expected) in cases {
-        let connection = dial(&ca, ONE, &two).await;
-        send_raw(&connection, &[hello(), good.clone(), bad].concat()).await.unwrap();
+        let connection = dial_with(&ca, ONE, &two, &[hello(), good.clone(), bad].concat()).await;
         assert_closed(&connection, code, expected).await;
     }
     inbox.wait("the good messages before the bad ones", |seen| seen.messages == count);
@@ -184,8 +181,7 @@ async fn protocol_violation_closes_the_connection_with_a_code_and_a_reason() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_that_does_not_begin_with_a_hello_is_closed() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
     for first_bytes in [
         vec![1],
         vec![9],
@@ -193,8 +189,7 @@ async fn connection_that_does_not_begin_with_a_hello_is_closed() {
         hello_of(2, 1),
         [&[0], frame(&vote(ONE, TWO)).as_slice()].concat(),
     ] {
-        let connection = dial(&ca, ONE, &two).await;
-        send_raw(&connection, &first_bytes).await.unwrap();
+        let connection = dial_with(&ca, ONE, &two, &first_bytes).await;
         let end = close_reason(Ok(connection)).await;
         assert!(end.contains("did not begin the connection with a hello"), "{end}");
     }
@@ -226,7 +221,7 @@ async fn start_reports_a_taken_port_a_wrong_certificate_and_an_invalid_setting()
 #[test]
 fn load_errors_name_the_file() {
     let ca = Authority::new("ours");
-    let name = PeerIdentity::Node { cluster: CLUSTER, node: ONE };
+    let name = holder(ONE);
     let (one, two) = (ca.issue_to(&name), ca.issue_to(&name));
     let mixed = Issued { key: two.key, ..ca.issue_to(&name) };
     let error = mixed.load().unwrap_err();
@@ -245,10 +240,7 @@ fn load_errors_name_the_file() {
     assert!(matches!(early, TlsError::NotYetValid { .. }), "{early}");
 
     let directory = tempfile::tempdir().unwrap();
-    let [ca, certificate, key] =
-        ["ca.pem", "node.pem", "node.key"].map(|f| directory.path().join(f));
-    let files = raft_transport_quic::tls::TlsFiles { ca, certificate, key };
-    let error = TlsIdentity::load(&files).unwrap_err().to_string();
+    let error = TlsIdentity::load(&files_in(directory.path())).unwrap_err().to_string();
     assert!(error.contains("ca.pem") && error.contains("os error 2"), "{error}");
 }
 

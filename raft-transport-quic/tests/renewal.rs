@@ -2,7 +2,6 @@
 
 use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use quinn::{Connection, Endpoint};
@@ -10,59 +9,46 @@ use raft_core::NodeId;
 use raft_transport_quic::PeerStatus;
 use raft_transport_quic::tls::issuer::{Template, Usage};
 use raft_transport_quic::tls::{
-    PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsFiles, TlsLoader, client_config,
-    server_config,
+    PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsLoader, client_config, server_config,
 };
 use rustls::pki_types::CertificateDer;
 
-use crate::authority::{Authority, CLUSTER, Issued};
+use crate::authority::{Authority, CLUSTER, Issued, files_in, holder};
 use crate::raw::{ONE, TWO, set_peer, start, until};
 
 fn name(node: NodeId) -> String {
-    PeerIdentity::Node { cluster: CLUSTER, node }.to_string()
+    holder(node).to_string()
 }
 
-fn files_in(directory: &Path) -> TlsFiles {
-    let [ca, certificate, key] =
-        ["ca.pem", "node.pem", "node.key"].map(|file| directory.join(file));
-    TlsFiles { ca, certificate, key }
-}
-
-pub(crate) fn write(issued: &Issued, directory: &Path) -> TlsFiles {
-    std::fs::create_dir_all(directory).unwrap();
-    let files = files_in(directory);
-    std::fs::write(&files.ca, &issued.ca).unwrap();
-    std::fs::write(&files.certificate, &issued.certificate).unwrap();
-    std::fs::write(&files.key, &issued.key).unwrap();
-    files
+/// Loads changed files. The first look leaves them alone.
+#[track_caller]
+pub(crate) fn reload(loader: &mut TlsLoader) -> Result<(), TlsError> {
+    assert!(loader.look().is_none(), "they may still be written");
+    loader.look().unwrap()
 }
 
 /// Two files cannot be replaced at once, and a program may write slowly.
 #[test]
 fn changed_files_are_used_once_they_are_complete_and_fit_together() {
     let ca = Authority::new("ours");
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(&ca.issue_for_years(&[&name(ONE)], 2020, 2490), directory.path());
-    let mut loader = TlsLoader::load(files.clone(), None).unwrap();
+    let stored = ca.issue_for_years(&[&name(ONE)], 2020, 2490).store();
+    let mut loader = stored.load();
     let tls = loader.identity().clone();
     let first = tls.not_after();
     assert!(loader.look().is_none());
 
     let renewed = ca.issue_for_years(&[&name(ONE)], 2020, 2500);
-    std::fs::write(&files.certificate, &renewed.certificate[..100]).unwrap();
-    assert!(loader.look().is_none(), "it may still be written");
-    let error = loader.look().unwrap().unwrap_err();
+    std::fs::write(&stored.files.certificate, &renewed.certificate[..100]).unwrap();
+    let error = reload(&mut loader).unwrap_err();
     assert!(error.to_string().contains("node.pem"), "{error}");
     assert!(loader.look().is_none(), "the reason is reported once");
-    std::fs::write(&files.certificate, &renewed.certificate).unwrap();
-    assert!(loader.look().is_none());
-    let error = loader.look().unwrap().unwrap_err();
+    std::fs::write(&stored.files.certificate, &renewed.certificate).unwrap();
+    let error = reload(&mut loader).unwrap_err();
     assert!(matches!(error, TlsError::KeyMismatch { .. }), "{error}");
     assert_eq!(tls.not_after(), first);
 
-    std::fs::write(&files.key, &renewed.key).unwrap();
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    std::fs::write(&stored.files.key, &renewed.key).unwrap();
+    reload(&mut loader).unwrap();
     assert!(tls.not_after() > first);
     assert!(loader.look().is_none());
 }
@@ -73,25 +59,22 @@ fn files_behind_a_link_are_used_when_the_link_changes() {
     let ca = Authority::new("ours");
     let directory = tempfile::tempdir().unwrap();
     let link = directory.path().join("data");
-    let point_to = |target: &str| {
+    let point_to = |target: &str, issued: Issued| {
+        std::fs::create_dir(directory.path().join(target)).unwrap();
+        issued.write(&files_in(&directory.path().join(target)));
         let next = directory.path().join("next");
         symlink(target, &next).unwrap();
         std::fs::rename(next, &link).unwrap();
     };
-    write(&ca.issue_for_years(&[&name(ONE)], 2020, 2490), &directory.path().join("1"));
-    write(&ca.issue_for_years(&[&name(ONE)], 2020, 2500), &directory.path().join("2"));
-    write(&ca.issue(&[&name(TWO)]), &directory.path().join("3"));
-    point_to("1");
+    point_to("1", ca.issue_for_years(&[&name(ONE)], 2020, 2490));
     let mut loader = TlsLoader::load(files_in(&link), None).unwrap();
     let first = loader.identity().not_after();
-    point_to("2");
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    point_to("2", ca.issue_for_years(&[&name(ONE)], 2020, 2500));
+    reload(&mut loader).unwrap();
     let second = loader.identity().not_after();
     assert!(second > first);
-    point_to("3");
-    assert!(loader.look().is_none());
-    let error = loader.look().unwrap().unwrap_err();
+    point_to("3", ca.issue_to(&holder(TWO)));
+    let error = reload(&mut loader).unwrap_err();
     assert!(matches!(error, TlsError::OtherHolder { .. }), "{error}");
     assert_eq!(loader.identity().not_after(), second);
 }
@@ -111,7 +94,7 @@ async fn renewed_certificates_are_presented_on_new_connections() {
     let client = Endpoint::client(any_port).unwrap();
     let dial = client_config(&two, Protocol::Peer).unwrap();
     for _ in 0..2 {
-        let renewed = [ca.issue(&[&name(ONE)]), ca.issue(&[&name(TWO)])];
+        let renewed = [ca.issue_to(&holder(ONE)), ca.issue_to(&holder(TWO))];
         one.renew(&renewed[0].load().unwrap()).unwrap();
         two.renew(&renewed[1].load().unwrap()).unwrap();
         let address = server.local_addr().unwrap();
@@ -126,12 +109,9 @@ async fn renewed_certificates_are_presented_on_new_connections() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
     let ca = Authority::new("ours");
-    let directory = tempfile::tempdir().unwrap();
-    let lists: PathBuf = directory.path().join("revoked.pem");
-    std::fs::write(&lists, ca.revocation_list(&[])).unwrap();
-    let files = write(&ca.issue(&[&name(TWO)]), directory.path());
-    let mut loader = TlsLoader::load(files, Some(lists.clone())).unwrap();
-    let revoked = ca.issue(&[&name(ONE)]);
+    let stored = ca.issue_to(&holder(TWO)).store();
+    let mut loader = stored.load_with_lists(&ca.revocation_list(&[])).unwrap();
+    let revoked = ca.issue_to(&holder(ONE));
     let (one, _inbox) = start(ONE, revoked.load().unwrap());
     let (two, _inbox) = start(TWO, loader.identity().clone());
     set_peer(&one, TWO, two.local_addr());
@@ -141,9 +121,8 @@ async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
 
     // The newest list of an authority counts, wherever it is in the file.
     let appended = ca.revocation_list(&[]) + &ca.revocation_list(&[&revoked]);
-    std::fs::write(&lists, appended).unwrap();
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    std::fs::write(&stored.lists, appended).unwrap();
+    reload(&mut loader).unwrap();
     let refused = |by: &'static str| {
         move |peer: &PeerStatus| {
             let error = peer.last_error.as_deref().unwrap_or_default();
@@ -159,13 +138,9 @@ async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
 #[test]
 fn revocation_list_of_another_authority_with_the_same_name_is_refused() {
     let (ca, other) = (Authority::new("ours"), Authority::new("ours"));
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
-    let lists = directory.path().join("revoked.pem");
+    let stored = ca.issue_to(&holder(ONE)).store();
     for content in [other.revocation_list(&[]), ca.pem(), String::new()] {
-        std::fs::write(&lists, content).unwrap();
-        let error = TlsLoader::load(files.clone(), Some(lists.clone())).unwrap_err();
-        let error = error.to_string();
+        let error = stored.load_with_lists(&content).unwrap_err().to_string();
         assert!(error.contains("revoked.pem contains no usable revocation list"), "{error}");
     }
 }
@@ -174,15 +149,13 @@ fn revocation_list_of_another_authority_with_the_same_name_is_refused() {
 #[test]
 fn authorities_with_the_same_name_are_refused_together_with_revocation_lists() {
     let (ca, next) = (Authority::new("ours"), Authority::new("ours"));
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
-    let lists = directory.path().join("revoked.pem");
-    std::fs::write(&lists, ca.revocation_list(&[])).unwrap();
-    std::fs::write(&files.ca, ca.pem() + &ca.pem()).unwrap();
-    TlsLoader::load(files.clone(), Some(lists.clone())).unwrap();
-    std::fs::write(&files.ca, ca.pem() + &next.pem()).unwrap();
-    TlsLoader::load(files.clone(), None).unwrap();
-    let error = TlsLoader::load(files, Some(lists)).unwrap_err().to_string();
+    let stored = ca.issue_to(&holder(ONE)).store();
+    let lists = ca.revocation_list(&[]);
+    std::fs::write(&stored.files.ca, ca.pem() + &ca.pem()).unwrap();
+    stored.load_with_lists(&lists).unwrap();
+    std::fs::write(&stored.files.ca, ca.pem() + &next.pem()).unwrap();
+    stored.load();
+    let error = stored.load_with_lists(&lists).unwrap_err().to_string();
     assert!(error.contains("ca.pem") && error.contains("CN=ours"), "{error}");
 }
 
@@ -190,33 +163,27 @@ fn authorities_with_the_same_name_are_refused_together_with_revocation_lists() {
 #[test]
 fn renewed_authorities_must_include_that_of_the_own_certificate() {
     let (ca, next) = (Authority::new("ours"), Authority::new("next"));
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
-    let mut loader = TlsLoader::load(files.clone(), None).unwrap();
+    let stored = ca.issue_to(&holder(ONE)).store();
+    let mut loader = stored.load();
     for wrong in [next.pem(), Authority::new("ours").pem()] {
-        std::fs::write(&files.ca, wrong).unwrap();
-        assert!(loader.look().is_none());
-        let error = loader.look().unwrap().unwrap_err().to_string();
+        std::fs::write(&stored.files.ca, wrong).unwrap();
+        let error = reload(&mut loader).unwrap_err().to_string();
         assert!(error.contains("ca.pem") && error.contains("CN=ours"), "{error}");
     }
-    std::fs::write(&files.ca, ca.pem() + &next.pem()).unwrap();
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
-    write(&next.issue(&[&name(ONE)]), directory.path());
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    std::fs::write(&stored.files.ca, ca.pem() + &next.pem()).unwrap();
+    reload(&mut loader).unwrap();
+    next.issue_to(&holder(ONE)).write(&stored.files);
+    reload(&mut loader).unwrap();
 }
 
 /// A client may know only the authority of the nodes.
 #[test]
 fn certificate_of_an_authority_that_its_holder_never_trusted_is_renewed() {
     let (ca, other) = (Authority::new("ours"), Authority::new("other"));
-    let directory = tempfile::tempdir().unwrap();
-    write(&ca.issue(&[&name(ONE)]).with_trusted(&other), directory.path());
-    let mut loader = TlsLoader::load(files_in(directory.path()), None).unwrap();
-    write(&ca.issue(&[&name(ONE)]).with_trusted(&other), directory.path());
-    assert!(loader.look().is_none());
-    loader.look().unwrap().unwrap();
+    let stored = ca.issue_to(&holder(ONE)).with_trusted(&other).store();
+    let mut loader = stored.load();
+    ca.issue_to(&holder(ONE)).with_trusted(&other).write(&stored.files);
+    reload(&mut loader).unwrap();
 }
 
 #[test]
@@ -256,7 +223,7 @@ fn expiry_is_reported_in_the_last_quarter_of_the_validity_and_the_last_30_days()
 fn files_with_a_byte_order_mark_and_crlf_are_loaded() {
     let saved = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let ca = Authority::new("ours");
-    let (own, revoked) = (ca.issue(&[&name(ONE)]), ca.issue(&[&name(TWO)]));
+    let (own, revoked) = (ca.issue_to(&holder(ONE)), ca.issue_to(&holder(TWO)));
     let marked = Issued {
         ca: saved(&own.ca),
         certificate: saved(&own.certificate),
@@ -265,9 +232,8 @@ fn files_with_a_byte_order_mark_and_crlf_are_loaded() {
     };
     marked.load().unwrap();
 
-    let directory = tempfile::tempdir().unwrap();
-    let files = write(&marked, directory.path());
-    let lists = directory.path().join("revoked.pem");
+    let stored = marked.store();
+    let (files, lists) = (stored.files.clone(), stored.lists.clone());
     let (earlier, later) = (ca.revocation_list(&[]), ca.revocation_list(&[&revoked]));
     std::fs::write(&lists, [saved(&earlier), saved(&later)].concat()).unwrap();
     let client_ca = files.ca.clone();

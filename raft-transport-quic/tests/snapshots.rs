@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use crate::authority::Authority;
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, frame, framed, hello, hello_of,
-    send_raw, start, vote,
+    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial_with, framed, hello, hello_of,
+    hello_of_process, start_with_peer, vote, with_vote,
 };
 
 const SIZE: u64 = 1000;
@@ -71,12 +71,6 @@ fn chunk_bytes(offset: u64, data: &[u8]) -> Vec<u8> {
     framed(&[&offset.to_be_bytes()[..], &checksum.to_be_bytes(), data].concat())
 }
 
-async fn dial_with(ca: &Authority, to: &QuicTransport, hello: &[u8]) -> Connection {
-    let connection = dial(ca, ONE, to).await;
-    send_raw(&connection, hello).await.unwrap();
-    connection
-}
-
 async fn open(connection: &Connection, bytes: &[u8]) -> (SendStream, RecvStream) {
     let (mut outgoing, incoming) = timeout(WAIT_MAX, connection.open_bi()).await.unwrap().unwrap();
     outgoing.write_all(bytes).await.unwrap();
@@ -103,7 +97,7 @@ fn taking(ca: &Authority) -> (Arc<QuicTransport>, Arc<Taking>) {
 async fn snapshot_of_documented_bytes_is_received() {
     let ca = Authority::new("ours");
     let (two, inbox) = taking(&ca);
-    let connection = dial_with(&ca, &two, &hello_of(1, 2)).await;
+    let connection = dial_with(&ca, ONE, &two, &hello_of(1, 2)).await;
     let (mut outgoing, mut incoming) = open(&connection, &offer_bytes(&offer(ONE, TWO))).await;
     assert_eq!(response(&mut incoming).await, [0; 9], "the data is requested from its start");
     outgoing.write_all(&chunk_bytes(0, &[7; 400])).await.unwrap();
@@ -119,7 +113,7 @@ async fn snapshot_of_documented_bytes_is_received() {
 async fn altered_chunk_is_refused_before_the_host_receives_it() {
     let ca = Authority::new("ours");
     let (two, inbox) = taking(&ca);
-    let connection = dial_with(&ca, &two, &hello_of(1, 2)).await;
+    let connection = dial_with(&ca, ONE, &two, &hello_of(1, 2)).await;
     let (mut outgoing, mut incoming) = open(&connection, &offer_bytes(&offer(ONE, TWO))).await;
     response(&mut incoming).await;
     let mut altered = chunk_bytes(0, &[7; 400]);
@@ -151,7 +145,7 @@ async fn violation_on_the_stream_of_a_snapshot_closes_the_connection() {
         (with(vec![0x10, 0, 0, 0]), CloseCode::FrameTooLarge, "exceeds the limit"),
     ];
     for (number, (bytes, code, expected)) in (1..).zip(cases) {
-        let connection = dial_with(&ca, &two, &crate::raw::hello_of_process(100 + number)).await;
+        let connection = dial_with(&ca, ONE, &two, &hello_of_process(100 + number)).await;
         let _streams = open(&connection, &bytes).await;
         assert_closed(&connection, code, expected).await;
     }
@@ -186,10 +180,8 @@ async fn outcome_of_transfer(from: &QuicTransport) -> SnapshotOutcome {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peer_of_an_older_version_is_reported_as_unsupported() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let bytes = [hello(), frame(&vote(ONE, TWO))].concat();
-    let _connection = dial_with(&ca, &two, &bytes).await;
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
+    let _connection = dial_with(&ca, ONE, &two, &with_vote(&hello(), ONE, TWO)).await;
     inbox.wait("the connection", |seen| seen.messages == 1);
     assert_eq!(outcome_of_transfer(&two).await, SnapshotOutcome::Unsupported);
 }
@@ -198,10 +190,8 @@ async fn peer_of_an_older_version_is_reported_as_unsupported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_read_breaks_the_transfer_and_resets_the_stream() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let bytes = [hello_of(1, 2), frame(&vote(ONE, TWO))].concat();
-    let connection = dial_with(&ca, &two, &bytes).await;
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
+    let connection = dial_with(&ca, ONE, &two, &with_vote(&hello_of(1, 2), ONE, TWO)).await;
     inbox.wait("the connection", |seen| seen.messages == 1);
     let peer = async {
         let (mut outgoing, mut incoming) =

@@ -3,15 +3,16 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use quinn::{ConnectionError, Endpoint, TransportConfig};
+use quinn::{ConnectionError, TransportConfig};
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, Transport};
-use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
+use raft_transport_quic::tls::{Protocol, client_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport};
 
 use crate::authority::Authority;
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, frame, frame_of_unknown_kind,
-    hello_of, listen, send_raw, set_peer, start, start_with, until, vote,
+    ONE, TWO, WAIT_MAX, assert_closed, config, configure, connect, dial_with, frame,
+    frame_of_unknown_kind, hello_of, patient, send_raw, start_dialling, start_with,
+    start_with_peer, until, vote, with_vote,
 };
 
 /// The offset of the flags of a hello in the control stream.
@@ -27,12 +28,10 @@ fn only_status(transport: &QuicTransport) -> PeerStatus {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_messages_and_streams_of_a_newer_peer_are_skipped_and_counted() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let connection = dial(&ca, ONE, &two).await;
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
     let known = frame(&vote(ONE, TWO));
     let bytes = [hello_of(1, 3), known.clone(), frame_of_unknown_kind(), known].concat();
-    send_raw(&connection, &bytes).await.unwrap();
+    let connection = dial_with(&ca, ONE, &two, &bytes).await;
     inbox.wait("the messages of known kinds", |seen| seen.messages == 2);
     let status = only_status(&two);
     assert_eq!((status.counts.skipped_messages, status.counts.violations), (1, 0));
@@ -52,24 +51,19 @@ async fn unknown_messages_and_streams_of_a_newer_peer_are_skipped_and_counted() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hello_with_further_fields_is_accepted() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let connection = dial(&ca, ONE, &two).await;
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
     let mut hello = hello_of(1, 3);
     hello.extend([7; 40]);
     hello[4] += 40;
-    send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    let connection = dial_with(&ca, ONE, &two, &with_vote(&hello, ONE, TWO)).await;
     inbox.wait("the message behind the hello", |seen| seen.messages == 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accepted_connection_without_a_common_version_is_closed_with_both_ranges() {
     let ca = Authority::new("ours");
-    let (two, inbox) = start(TWO, ca.node(TWO));
-    configure(&two, ONE);
-    let connection = dial(&ca, ONE, &two).await;
-    let bytes = [hello_of(3, 4), frame(&vote(ONE, TWO))].concat();
-    send_raw(&connection, &bytes).await.unwrap();
+    let (two, inbox) = start_with_peer(&ca, TWO, ONE);
+    let connection = dial_with(&ca, ONE, &two, &with_vote(&hello_of(3, 4), ONE, TWO)).await;
     assert_closed(&connection, CloseCode::Version, "here 1 to 2, by the other side 3 to 4").await;
     assert_eq!(inbox.messages(), 0);
 }
@@ -77,9 +71,7 @@ async fn accepted_connection_without_a_common_version_is_closed_with_both_ranges
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dial_without_a_common_version_reports_both_ranges() {
     let ca = Authority::new("ours");
-    let newer = listen(&ca, TWO);
-    let (one, inbox) = start(ONE, ca.node(ONE));
-    set_peer(&one, TWO, newer.local_addr().unwrap());
+    let (one, inbox, newer) = start_dialling(&ca, config(ONE, ca.node(ONE)), TWO);
     let connection = newer.accept().await.unwrap().await.unwrap();
     send_raw(&connection, &hello_of(3, 4)).await.unwrap();
     let inbox = Arc::clone(&inbox);
@@ -100,13 +92,11 @@ async fn dial_without_a_common_version_reports_both_ranges() {
 async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
     for (flags, sent) in [(0, Err(NotSent::Unsupported)), (0x80, Ok(()))] {
         let ca = Authority::new("ours");
-        let (two, inbox) = start(TWO, ca.node(TWO));
-        configure(&two, ONE);
+        let (two, inbox) = start_with_peer(&ca, TWO, ONE);
         assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
-        let connection = dial(&ca, ONE, &two).await;
         let mut hello = hello_of(1, 2);
         hello[FLAGS_AT] = flags;
-        send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
+        let connection = dial_with(&ca, ONE, &two, &with_vote(&hello, ONE, TWO)).await;
         inbox.wait("the message behind the hello", |seen| seen.messages == 1);
         assert_eq!(two.send_to_host(ONE, "request".into()), sent);
 
@@ -121,9 +111,7 @@ async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_messages_are_refused_until_the_control_stream_is_open() {
     let ca = Authority::new("ours");
-    let mut patient = config(TWO, ca.node(TWO));
-    patient.handshake_timeout = WAIT_MAX;
-    let (two, inbox) = start_with(patient);
+    let (two, inbox) = start_with(patient(&ca, TWO));
     configure(&two, ONE);
 
     // Node 2 brings the connection into use, and cannot open a stream for its hello.
@@ -131,12 +119,10 @@ async fn host_messages_are_refused_until_the_control_stream_is_open() {
     without_streams.max_concurrent_uni_streams(0_u32.into());
     let mut client = client_config(&ca.node(ONE), Protocol::Peer).unwrap();
     client.transport_config(Arc::new(without_streams));
-    let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
-    let connecting = endpoint.connect_with(client, two.local_addr(), SERVER_NAME).unwrap();
-    let connection = connecting.await.unwrap();
+    let connection = connect(Ipv4Addr::LOCALHOST, client, two.local_addr()).await.unwrap();
     let mut hello = hello_of(1, 2);
     hello[FLAGS_AT] = 0x80;
-    send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    send_raw(&connection, &with_vote(&hello, ONE, TWO)).await.unwrap();
     until(&two, |peer| peer.connected).await;
     assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
 
