@@ -24,10 +24,7 @@ fn reissue(directory: &Directory, node: u64, flags: &str) {
 fn authority_of_clients_makes_no_node_at_any_port() {
     let mut directory = Directory::init("--nodes 127.0.0.1,127.0.0.2 --client-authority");
     reissue(&directory, 2, "--authority client-authority");
-    directory.write(
-        "node-2/ca.pem",
-        &(directory.read("authority/ca.pem") + &directory.read("client-authority/ca.pem")),
-    );
+    directory.join("node-2/ca.pem", &["authority/ca.pem", "client-authority/ca.pem"]);
     assert!(directory.run("cert client web").stderr.contains("--authority client-authority"));
     (1..=2).for_each(|node| directory.start(node));
     // Each node dials the other: one has refused the certificate, and the other was told so.
@@ -56,8 +53,7 @@ fn running_node_loads_a_renewal_a_revocation_and_a_further_authority_of_clients(
     directory.fail("get a --client client-web/client.toml", UNTRUSTED);
     directory.succeed("cert revoke --client admin --authority client-authority");
     directory.succeed("cert renew node-1/node.pem --valid-for 36h");
-    let joined = |one, other| directory.read(one) + &directory.read(other);
-    directory.write("node-1/client-ca.pem", &joined("client-authority/ca.pem", "next/ca.pem"));
+    directory.join("node-1/client-ca.pem", &["client-authority/ca.pem", "next/ca.pem"]);
     until_contains(|| directory.run("get a").stderr, "is revoked");
     directory.succeed("get a --client client-web/client.toml");
     let metrics = directory.metrics_for("client-web/client");

@@ -48,14 +48,10 @@ fn certificate_moves_to_another_authority_only_on_request() {
     directory.fail("cert renew node-1/node.pem --authority next", "is of another authority");
     directory.fail("cert revoke node-1/node.pem --authority next", "is of another authority");
     directory.succeed("cert renew node-1/node.pem --authority next --issued-by authority");
-    directory
-        .write("both.pem", &(directory.read("authority/ca.pem") + &directory.read("next/ca.pem")));
+    directory.join("both.pem", &["authority/ca.pem", "next/ca.pem"]);
     directory.succeed("check node-1 --tls-ca both.pem");
     directory.fail("check node-1", "not a trusted authority");
-    directory.write(
-        "joined.pem",
-        &(directory.read("admin/client.pem") + &directory.read("admin/client.key")),
-    );
+    directory.join("joined.pem", &["admin/client.pem", "admin/client.key"]);
     directory.fail("cert renew joined.pem", "also contains a key");
     directory.fail("cert renew authority/ca.pem", "an authority is not renewed");
 }

@@ -56,6 +56,11 @@ impl Directory {
         std::fs::write(self.path(name), text).unwrap();
     }
 
+    /// Writes a file with the contents of others, one after the other. It may be one of them.
+    pub(super) fn join(&self, name: &str, parts: &[&str]) {
+        self.write(name, &parts.iter().map(|part| self.read(part)).collect::<String>());
+    }
+
     fn command(&self, line: &str) -> Command {
         let mut command = program(&[]);
         command.args(line.split_whitespace()).current_dir(self.root.path());

@@ -43,6 +43,11 @@ impl Pki {
         ));
     }
 
+    /// Writes an authority with a key of P-256 into a directory.
+    fn authority(&self, directory: &str, by: Option<&str>, flags: &str) {
+        self.issue(&format!("{directory}/ca"), P256, by, &format!("{flags} {AUTHORITY}"));
+    }
+
     /// Issues the certificate of `client/NAME` or `node/ID`, as `STEM.pem`.
     fn issue_to(&self, stem: &str, holder: &str, by: &str, serial: &str) {
         let admin = &self.0.json("cert show admin/client.pem")[0]["holder"];
@@ -85,7 +90,7 @@ impl Pki {
 #[test]
 fn revocation_takes_effect_with_every_kind_of_name_key_and_serial_number() {
     let Some(pki) = Pki::new() else { return };
-    pki.issue("root/ca", P256, None, &format!("-subj /CN=root {AUTHORITY}"));
+    pki.authority("root", None, "-subj /CN=root");
     let kinds = [
         (P256, None, "-subj /DC=com/DC=example/CN=ca", "77"),
         ("rsa:2048", None, "-multivalue-rdn -subj /O=example+OU=unit/CN=ca", "0x80"),
@@ -116,7 +121,7 @@ fn authority_below_a_revoked_one_is_refused_whatever_has_signed_it() {
     let Some(pki) = Pki::new() else { return };
     let p521 = "ec -pkeyopt ec_paramgen_curve:P-521";
     for (key, digest) in [(P256, "-sha512"), ("rsa:2048", "-sha1"), (p521, "-sha256")] {
-        pki.issue("own/ca", P256, None, &format!("-subj /CN=ca {AUTHORITY}"));
+        pki.authority("own", None, "-subj /CN=ca");
         pki.issue("team/ca", key, Some("own"), &format!("-subj /CN=team {AUTHORITY}"));
         pki.issue("sub/ca", P256, Some("team"), &format!("-subj /CN=sub {digest} {AUTHORITY}"));
         pki.issue_to("web", "client/web", "sub", "7");
@@ -125,8 +130,7 @@ fn authority_below_a_revoked_one_is_refused_whatever_has_signed_it() {
         let lists = lists.map(|(by, revoked)| pki.list(by, revoked, "crlnumber=number"));
         // A list that a key of P-521 has signed cannot be verified, and is no reason to load none.
         pki.0.write("own/revoked.pem", &lists.concat());
-        let trusted = ["own", "team", "sub"].map(|it| pki.0.read(&format!("{it}/ca.pem")));
-        pki.0.write("own/ca.pem", &trusted.concat());
+        pki.0.join("own/ca.pem", &["own/ca.pem", "team/ca.pem", "sub/ca.pem"]);
         assert_eq!(pki.refuses("own", ["web", "kept"]), [true, false], "{key} {digest}");
     }
 }
@@ -134,12 +138,7 @@ fn authority_below_a_revoked_one_is_refused_whatever_has_signed_it() {
 #[test]
 fn authority_that_may_not_sign_lists_revokes_with_a_warning() {
     let Some(pki) = Pki::new() else { return };
-    pki.issue(
-        "own/ca",
-        P256,
-        None,
-        &format!("-subj /CN=ca {AUTHORITY} -addext keyUsage=keyCertSign"),
-    );
+    pki.authority("own", None, "-subj /CN=ca -addext keyUsage=keyCertSign");
     pki.issue_to("web", "client/web", "own", "7");
     let warnings = pki.0.run("cert revoke web.pem --authority own").stderr;
     assert!(warnings.contains("lacks the key usage cRLSign"), "{warnings}");
@@ -149,8 +148,8 @@ fn authority_that_may_not_sign_lists_revokes_with_a_warning() {
 #[test]
 fn revocation_keeps_the_entries_of_every_list_in_the_file() {
     let Some(pki) = Pki::new() else { return };
-    pki.issue("own/ca", P256, None, &format!("-subj /DC=com/DC=example/CN=ca {AUTHORITY}"));
-    pki.issue("other/ca", P256, None, &format!("-subj /CN=other {AUTHORITY}"));
+    pki.authority("own", None, "-subj /DC=com/DC=example/CN=ca");
+    pki.authority("other", None, "-subj /CN=other");
     // The name as release 0.1.2 writes it into a list.
     std::fs::create_dir(pki.0.path("misnamed")).unwrap();
     pki.0.write("misnamed/ca.key", &pki.0.read("own/ca.key"));
@@ -175,7 +174,7 @@ fn revocation_keeps_the_entries_of_every_list_in_the_file() {
     ];
     let lists = lists.map(|(by, stem, settings)| pki.list(by, &[stem], settings));
     pki.0.write("own/revoked.pem", &lists.concat());
-    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("other/ca.pem")));
+    pki.0.join("own/ca.pem", &["own/ca.pem", "other/ca.pem"]);
     pki.0.succeed("cert revoke c.pem --authority own");
     assert_eq!(pki.refuses("own", ["a", "b", "c", "d", "e"]), [true; 5]);
     assert_eq!(pki.0.json("cert show own/revoked.pem").as_array().unwrap().len(), 3);
@@ -185,10 +184,10 @@ fn revocation_keeps_the_entries_of_every_list_in_the_file() {
 fn file_that_nodes_would_not_load_is_not_replaced() {
     let Some(pki) = Pki::new() else { return };
     for (directory, name) in [("own", "ca"), ("other", "other"), ("wrong", "other")] {
-        pki.issue(&format!("{directory}/ca"), P256, None, &format!("-subj /CN={name} {AUTHORITY}"));
+        pki.authority(directory, None, &format!("-subj /CN={name}"));
     }
     pki.issue_to("web", "client/web", "own", "7");
-    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("other/ca.pem")));
+    pki.0.join("own/ca.pem", &["own/ca.pem", "other/ca.pem"]);
     for (by, settings, fault) in
         [("other", "", "is of version 1"), ("wrong", "crlnumber=number", "is not signed by")]
     {
@@ -198,7 +197,7 @@ fn file_that_nodes_would_not_load_is_not_replaced() {
         assert_eq!(pki.0.read("own/revoked.pem"), list);
     }
     pki.0.write("own/revoked.pem", &pki.list("other", &[], "crlnumber=number"));
-    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("wrong/ca.pem")));
+    pki.0.join("own/ca.pem", &["own/ca.pem", "wrong/ca.pem"]);
     pki.0.fail("cert revoke web.pem --authority own", "has two authorities with the name");
 }
 
@@ -207,13 +206,12 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
 {
     let Some(mut pki) = Pki::new() else { return };
     for directory in ["own", "wrong"] {
-        pki.issue(&format!("{directory}/ca"), P256, None, &format!("-subj /CN=ca {AUTHORITY}"));
+        pki.authority(directory, None, "-subj /CN=ca");
     }
-    pki.issue("team/ca", P256, Some("own"), &format!("-subj /CN=team {AUTHORITY}"));
+    pki.authority("team", Some("own"), "-subj /CN=team");
     pki.issue_to("web", "client/web", "team", "7");
     pki.issue_to("kept", "client/kept", "own", "8");
-    let trusted = ["authority", "own", "team"].map(|it| pki.0.read(&format!("{it}/ca.pem")));
-    pki.0.write("node-1/ca.pem", &trusted.concat());
+    pki.0.join("node-1/ca.pem", &["authority/ca.pem", "own/ca.pem", "team/ca.pem"]);
     let flags = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
     let check = format!("check --config node-1/node.toml {flags}");
     assert!(pki.0.run(&check).stderr.contains("set etcd_tls_crl"));
