@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use super::nodes::{Nodes, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::until_true;
-use crate::runtime::runtime;
 
 /// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
 pub(super) fn enable(nodes: &Nodes) -> [String; 2] {
@@ -49,7 +48,7 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
     let mut watch =
         nodes.call(3, &test, "watch", &json!({ "create_request": { "key": bytes("app/a") } }));
     assert_eq!((watch.status(), watch.next()["result"]["canceled"].is_null()), (200, true));
-    let as_root = |path, body| assert_eq!(nodes.call(1, &root, path, &body).whole().0, 200);
+    let as_root = |path, body| nodes.ok_as(1, &root, path, &body);
     as_root("auth/user/revoke", json!({ "name": "test", "role": "app" }));
     as_root("kv/put", json!({ "key": bytes("app/a") }));
     assert_eq!(watch.next()["result"]["cancel_reason"], reason);
@@ -62,8 +61,7 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
 fn emptied_password_locks_the_account_and_user_without_a_password_never_gets_one() {
     let nodes = Nodes::started(2);
     let [root, test] = enable(&nodes);
-    let as_root =
-        |node, path, body| assert_eq!(nodes.call(node, &root, path, &body).whole().0, 200);
+    let as_root = |node, path, body| nodes.ok_as(node, &root, path, &body);
     let set = |name, password| {
         as_root(2, "auth/user/changepw", json!({ "name": name, "password": password }));
     };
@@ -108,8 +106,7 @@ fn signed_token_outlasts_a_restart_but_not_the_password() {
         Nodes::started_with(2, "auth_token = 'jwt,sign-method=ES256,priv-key=client.key'\n");
     let [root, test] = enable(&nodes);
     nodes.cluster.kill(2);
-    nodes.cluster.start(2);
-    nodes.wait_until_open(2);
+    nodes.start_until_open(2);
     let read =
         |token, key| nodes.call(2, token, "kv/range", &json!({ "key": bytes(key) })).whole().0;
     until_true(|| read(&root, "b") != 503, || nodes.cluster.log(2));
@@ -118,7 +115,7 @@ fn signed_token_outlasts_a_restart_but_not_the_password() {
         [200, 403, 401]
     );
     let change = json!({ "name": "test", "password": "new" });
-    assert_eq!(nodes.call(1, &root, "auth/user/changepw", &change).whole().0, 200);
+    nodes.ok_as(1, &root, "auth/user/changepw", &change);
     assert_eq!([read(&test, "app/a"), read(&root, "app/a")], [401, 200]);
 }
 
@@ -127,16 +124,12 @@ fn signed_token_outlasts_a_restart_but_not_the_password() {
 fn certificate_on_the_client_port_has_the_rights_of_its_user() {
     let nodes = Nodes::started(1);
     let [root, _] = enable(&nodes);
-    runtime().block_on(async {
-        let client = nodes.cluster.client();
+    nodes.cluster.call(async |client| {
         let put = |key: &'static str| client.put(put_of(key, "v"));
         put("app/a").await.unwrap();
         assert!(put("b").await.unwrap_err().to_string().contains("permission denied"));
         assert!(client.get("b".into()).await.is_err());
-        assert_eq!(
-            nodes.call(1, &root, "auth/user/delete", &json!({ "name": "test" })).whole().0,
-            200
-        );
+        nodes.ok_as(1, &root, "auth/user/delete", &json!({ "name": "test" }));
         assert!(client.get("app/a".into()).await.is_err());
     });
 }

@@ -110,7 +110,7 @@ fn burst_of_logins_waits() {
 #[test]
 fn keep_alives_and_snapshots_beyond_their_limits_wait() {
     let nodes = Nodes::started_with(1, "limit_keep_alives = 4\n");
-    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    nodes.grant(1, 7);
     runtime().block_on(async {
         let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let renew = async |_| {

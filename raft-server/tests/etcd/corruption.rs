@@ -34,9 +34,8 @@ fn alter(nodes: &mut Nodes, node: u64) {
     put(nodes, node, "first");
     nodes.cluster.terminate(node);
     copy_directory(&store, &aside);
-    nodes.cluster.start(node);
-    nodes.wait_until_ready(node);
-    nodes.ok(node, "kv/put", &json!({ "key": bytes("a"), "value": bytes("right") }));
+    nodes.start(node);
+    nodes.put(node, "a", "right");
     nodes.cluster.terminate(node);
     let identity = nodes.cluster.identity(node);
     let open = || KvStateMachine::open(&store, identity, &KvOptions::default()).unwrap();
@@ -66,8 +65,7 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
     let mut nodes = Nodes::started(3);
     alter(&mut nodes, 3);
     nodes.cluster.configure(3, AT_START);
-    nodes.cluster.start(3);
-    nodes.wait_until_open(3);
+    nodes.start_until_open(3);
     let refused = || {
         assert_ne!(get(&nodes, 3), bytes("wrong"));
         is_refused(&nodes, 3).then_some(())
@@ -82,7 +80,7 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
             assert_eq!(nodes.get(node, &format!("/{page}")).status(), status);
         }
     }
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("b") }));
+    nodes.put(1, "b", "");
     runtime().block_on(async {
         let (client, third) = (nodes.cluster.client(), &nodes.cluster.endpoints()[2]);
         let problem = client.status_of(third).await.unwrap().problem.unwrap();
@@ -95,8 +93,7 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
 
     // Without the others, nothing but its own store tells the member.
     nodes.cluster.kill_all();
-    nodes.cluster.start(3);
-    nodes.wait_until_open(3);
+    nodes.start_until_open(3);
     until_true(|| is_refused(&nodes, 3), || nodes.cluster.log(3));
 
     // With an empty store it applies the log again.
@@ -117,15 +114,11 @@ fn altered_leader_names_itself_ends_its_watches_and_gives_up_the_leadership() {
     alter(&mut nodes, 3);
     // Only the setting of the leader counts.
     nodes.cluster.configure(3, OFTEN);
-    nodes.cluster.start(3);
-    nodes.wait_until_ready(3);
+    nodes.start(3);
     let mut watch = nodes.watch(3, &json!({ "key": bytes("c") }));
     assert_eq!(get(&nodes, 3), bytes("wrong"));
-    runtime().block_on(async {
-        let node = NodeId(3);
-        let change = MemberChange::SetPriority { node, priority: 200 };
-        nodes.cluster.client().change_membership(change, None).await.unwrap();
-    });
+    let change = MemberChange::SetPriority { node: NodeId(3), priority: 200 };
+    nodes.cluster.call(async |client| client.change_membership(change, None).await).unwrap();
     assert_eq!(watch.next()["error"]["grpc_code"], 14);
     until_alarms(&nodes, 1, &json!([{ "memberID": "3", "alarm": "CORRUPT" }]));
     until_true(|| nodes.leader() != 3, || nodes.cluster.log(3));
@@ -168,7 +161,6 @@ fn equal_stores_raise_no_alarm_and_a_member_without_the_others_starts() {
         assert!(!log.contains("differ") && !log.contains("CORRUPT"), "{log}");
     }
     nodes.cluster.kill_all();
-    nodes.cluster.start(3);
-    nodes.wait_until_open(3);
+    nodes.start_until_open(3);
     until_true(|| get(&nodes, 3) == bytes("value"), || nodes.cluster.log(3));
 }

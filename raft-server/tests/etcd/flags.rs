@@ -334,7 +334,7 @@ fn wiped_member_that_begins_alone_yields_to_its_cluster_until_it_is_confirmed() 
 #[test]
 fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_start() {
     let source = Nodes::started(1);
-    source.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1") }));
+    source.put(1, "a", "1");
     let (database, mut members) = (save(&source, ""), Members::new(1));
     let of_etcd = members.path("it's/member");
     ["snap", "wal"].iter().for_each(|name| fs::create_dir_all(of_etcd.join(name)).unwrap());

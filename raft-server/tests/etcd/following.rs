@@ -9,7 +9,6 @@ use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::{until_blocking, until_true};
 use crate::process::program::Running;
-use crate::runtime::runtime;
 
 struct Move {
     source: Nodes,
@@ -29,8 +28,7 @@ impl Move {
         let config = target.cluster.config(1);
         let arguments = format!("import {} --follow --config {}", file.display(), config.display());
         target.cluster.run_beside(&arguments).finish().success();
-        target.cluster.start(1);
-        target.wait_until_ready(1);
+        target.start(1);
         Self { source, target }
     }
 
@@ -52,7 +50,7 @@ impl Move {
 }
 
 fn put(nodes: &Nodes, key: &str, value: &str) -> Value {
-    nodes.ok(1, "kv/put", &json!({ "key": bytes(key), "value": bytes(value) }))["header"]["revision"].clone()
+    nodes.put(1, key, value)["header"]["revision"].clone()
 }
 
 fn all_keys() -> Value {
@@ -69,20 +67,19 @@ fn lease_ids(list: &Value) -> Vec<&str> {
 #[test]
 fn new_cluster_has_the_revisions_leases_and_compactions_of_its_source_and_then_takes_writes() {
     let source = Nodes::started(1);
-    source.ok(1, "lease/grant", &json!({ "ID": 1, "TTL": 600 }));
+    source.grant(1, 1);
     source.ok(1, "kv/put", &json!({ "key": bytes("ends"), "lease": 1 }));
     let moving = Move::of(source);
     let Move { source, target } = &moving;
     let refusal = target.post(1, "kv/put", &json!({ "key": bytes("a") })).1.to_string();
     assert!(refusal.contains("follows another one"), "{refusal}");
-    let native = put_of("a", "v");
-    let refusal = runtime().block_on(async { target.cluster.client().put(native).await });
+    let refusal = target.cluster.call(async |client| client.put(put_of("a", "v")).await);
     assert!(refusal.unwrap_err().to_string().contains("follows another one"));
 
     let follower = moving.start("--follow");
     // Lease 3 has no keys, and the value needs several parts.
     for id in [2, 3] {
-        source.ok(1, "lease/grant", &json!({ "ID": id, "TTL": 600 }));
+        source.grant(1, id);
     }
     source.ok(1, "kv/put", &json!({ "key": bytes("stays"), "lease": 2 }));
     put(source, "large", &"v".repeat(1 << 20));
@@ -196,7 +193,7 @@ fn password_that_has_changed_since_the_snapshot_is_carried() {
         )
     };
     let token = log_in(source, "old").1["token"].as_str().unwrap().to_owned();
-    let as_root = |path, body| assert_eq!(source.call(1, &token, path, &body).whole().0, 200);
+    let as_root = |path, body| source.ok_as(1, &token, path, &body);
     as_root("auth/user/add", json!({ "name": "web", "password": "old" }));
     moving.run(&format!("--compare {}", flags("wrong")), 1, "authentication failed");
     moving.run(&format!("--compare {}", flags("old")), 0, "2 users");

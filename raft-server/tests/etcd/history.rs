@@ -2,12 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::nodes::{Nodes, bytes};
 use crate::process::cluster::{Cluster, SMALL_LOG};
 use crate::process::http;
 use crate::process::poll::{until_contains, until_true};
 use crate::process::small_logs::{leave_behind, metric};
-use crate::runtime::runtime;
 
 fn until_metric(cluster: &Cluster, name: &str, value: u64) {
     let page = || http::get(cluster, "/metrics");
@@ -39,7 +38,7 @@ fn node_compacts_by_its_configuration_without_an_upgrade_of_the_store() {
 fn retention_of_the_cluster_replaces_that_of_the_node_and_survives_a_restart() {
     let mut nodes = Nodes::started_with(1, "auto_compaction_retention = 8\n");
     for _ in 0..9 {
-        nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+        nodes.put(1, "a", "");
     }
     let shown = |cluster: &Cluster| {
         let settings = &cluster.run(&["settings", "get", "-o", "json"]).json()["settings"];
@@ -49,8 +48,7 @@ fn retention_of_the_cluster_replaces_that_of_the_node_and_survives_a_restart() {
     nodes.cluster.succeed(&["settings", "set", "auto_compaction_revisions=3"]);
     until_compacted(&nodes.cluster, 7);
     nodes.cluster.kill(1);
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    nodes.start(1);
     assert_eq!(shown(&nodes.cluster), [json!("0s"), json!(3)]);
     nodes.cluster.succeed(&["settings", "reset", "auto_compaction_revisions"]);
     assert_eq!(shown(&nodes.cluster), [json!("28800s"), json!(0)]);
@@ -89,14 +87,12 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
 /// With etcd's flags no other command compacts the log.
 #[test]
 fn defragment_removes_a_snapshot_that_is_no_longer_needed() {
-    let (runtime, mut nodes) = (runtime(), Nodes::new(3, &format!("{PLAIN}{SMALL_LOG}")));
-    nodes.cluster.start_all();
-    let client = nodes.cluster.client();
-    let (away, _) = runtime.block_on(leave_behind(&mut nodes.cluster, &client));
+    let mut nodes = Nodes::started_with(3, SMALL_LOG);
+    let (away, _) = leave_behind(&mut nodes.cluster);
     nodes.cluster.start(away);
-    runtime.block_on(nodes.cluster.settle(&client, [away]));
+    nodes.cluster.until_settled([away]);
     nodes.wait_until_ready(away);
-    nodes.ok(away, "kv/put", &json!({ "key": bytes("a") }));
+    nodes.put(away, "a", "");
     let snapshots = || metric(&nodes.cluster, away, "raft_snapshots");
     assert_eq!(snapshots(), 1);
     nodes.ok(away, "maintenance/defragment", &json!({}));

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::http_text::request;
+use crate::process::cluster::Cluster;
 use crate::process::keys::put_of;
 use crate::process::poll::{until_contains, until_equal};
-use crate::runtime::runtime;
 
 #[test]
 fn both_protocols_see_one_store_at_every_member() {
@@ -22,10 +22,9 @@ fn both_protocols_see_one_store_at_every_member() {
     let put =
         nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1"), "lease": null }));
     assert_eq!(put["header"]["revision"], "2");
-    runtime().block_on(async {
-        let put = Put { key: "a".into(), value: "2".into(), prev_kv: true };
-        assert_eq!(nodes.cluster.client().put(put).await.unwrap().value.unwrap().value, "1");
-    });
+    let put = Put { key: "a".into(), value: "2".into(), prev_kv: true };
+    let put = nodes.cluster.call(async |client| client.put(put).await);
+    assert_eq!(put.unwrap().value.unwrap().value, "1");
     let kv = |revision: &str, version: &str| json!({ "key": bytes("a"), "create_revision": "2", "mod_revision": revision, "version": version, "value": bytes(version) });
     assert_eq!(
         nodes.ok(2, "kv/range", &json!({ "key": bytes("a") }))["kvs"],
@@ -74,7 +73,7 @@ fn transactions_compare_the_state_before_and_change_nothing_if_they_fail() {
         assert_eq!((found, &response["error"]), (status, &json!(format!("etcdserver: {text}"))));
     }
     assert_eq!(nodes.ok(1, "kv/range", &json!({ "key": bytes("b") }))["header"]["revision"], "2");
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("no") }));
+    nodes.put(1, "no", "");
     let first_only =
         json!([{ "key": bytes("a"), "range_end": bytes("z"), "target": "VERSION", "version": 1 }]);
     assert_eq!(nodes.ok(1, "kv/txn", &json!({ "compare": first_only }))["succeeded"], Value::Null);
@@ -84,7 +83,7 @@ fn transactions_compare_the_state_before_and_change_nothing_if_they_fail() {
 fn lock_passes_to_the_next_contender_when_its_lease_ends() {
     let nodes = Nodes::started(3);
     let contender = |lease| {
-        nodes.ok(2, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
+        nodes.grant(2, lease);
         json!({ "name": bytes("job"), "lease": lease })
     };
     assert_eq!(nodes.ok(1, "lock/lock", &contender(10))["key"], bytes("job/a"));
@@ -151,15 +150,9 @@ fn probes_may_name_any_host_and_other_requests_the_machine() {
 /// The missing member may run a release that stops at the first new command.
 #[test]
 fn store_is_upgraded_only_once_every_member_has_responded() {
-    let mut nodes = Nodes::new(3, PLAIN);
-    for node in 1..=3 {
-        // Otherwise the members agree on their rules at once.
-        let text = format!("allow_rollback = true\n{}", nodes.cluster.config_text(node));
-        std::fs::write(nodes.cluster.config(node), text).unwrap();
-        nodes.cluster.start(node);
-    }
-    let put = put_of("a", "old");
-    runtime().block_on(async { nodes.cluster.client().put(put).await.unwrap() });
+    // Otherwise the members agree on their rules at once.
+    let mut nodes = Nodes { cluster: Cluster::started_with(3, "allow_rollback = true\n") };
+    nodes.cluster.call(async |client| client.put(put_of("a", "old")).await).unwrap();
     nodes.cluster.stop();
     nodes.configure(1, PLAIN);
     [1, 2].into_iter().for_each(|node| nodes.cluster.start(node));

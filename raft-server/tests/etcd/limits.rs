@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use super::nodes::{Nodes, bytes};
 use crate::http_text::json_call;
 use crate::process::keys::put_of;
-use crate::runtime::runtime;
 
 #[test]
 fn client_has_no_more_leases_and_watches_than_its_limits() {
@@ -69,8 +68,7 @@ fn alarm_stops_the_writes_of_both_ports_and_leaves_deletions() {
     let alarm = |action| json!({ "action": action, "memberID": 1, "alarm": "NOSPACE" });
     nodes.ok(1, "maintenance/alarm", &alarm("ACTIVATE"));
     assert_eq!(nodes.post(1, "kv/put", &json!({ "key": bytes("a") })).0, 429);
-    runtime().block_on(async {
-        let client = nodes.cluster.client();
+    nodes.cluster.call(async |client| {
         let put = put_of("a", "v");
         let refused = client.put(put.clone()).await.unwrap_err().to_string();
         assert!(refused.contains("alarm NOSPACE"), "{refused}");

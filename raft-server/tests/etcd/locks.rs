@@ -24,7 +24,7 @@ fn until_version(nodes: &Nodes, (node, token): (u64, &str), lease: u64, version:
 
 fn grant(nodes: &Nodes) {
     for id in 1..=3 {
-        nodes.ok(1, "lease/grant", &json!({ "ID": id, "TTL": 600 }));
+        nodes.grant(1, id);
     }
 }
 
@@ -58,7 +58,7 @@ fn member_that_stops_withdraws_the_keys_of_its_waiters() {
     let mut nodes = Nodes::started(3);
     let leader = (nodes.leader(), "");
     let wait = |lease| {
-        nodes.ok(leader.0, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
+        nodes.grant(leader.0, lease);
         contend(&nodes, LOCK, leader, lease)
     };
     assert_eq!(wait(1).status(), 200);

@@ -16,8 +16,7 @@ fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
     let mut nodes = Nodes::new(2, PLAIN);
     nodes.cluster.list_members(1, &[1]);
     nodes.configure(1, PLAIN);
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    nodes.start(1);
     let urls = json!({ "peerURLs": [format!("https://{}", nodes.cluster.ports(2).peer)] });
     assert_eq!(nodes.ok(1, "cluster/member/add", &urls)["member"]["ID"], "2");
     assert_eq!(
@@ -36,18 +35,17 @@ fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
 
 #[test]
 fn change_that_would_cost_the_quorum_is_refused_at_both_ports_unless_it_is_forced() {
-    let (mut nodes, runtime) = (Nodes::started(3), runtime());
+    let mut nodes = Nodes::started(3);
     let leader = nodes.leader();
     let (down, live) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     nodes.cluster.kill(down);
     let refused = nodes.post(live, "cluster/member/remove", &json!({ "ID": leader })).1;
     assert_eq!(refused["error"], "etcdserver: unhealthy cluster");
-    runtime.block_on(async {
-        let (client, demote) =
-            (nodes.cluster.client(), MemberChange::Demote { node: NodeId(live) });
+    nodes.cluster.call(async |client| {
+        let demote = MemberChange::Demote { node: NodeId(live) };
         let refused = client.change_membership(demote.clone(), None).await.unwrap_err().to_string();
         assert!(refused.contains(&format!("no response from node {down}")), "{refused}");
-        nodes.ok(live, "kv/put", &json!({ "key": bytes("a") }));
+        nodes.put(live, "a", "");
         // It cannot be committed.
         let forced = client.force_membership_change(demote, None).await.unwrap_err().to_string();
         assert!(!forced.contains("would stop"), "{forced}");
@@ -78,8 +76,7 @@ fn urls_of_members_are_listed_as_they_were_given() {
     let clients = json!(["http://a.example:1", "https://b.example:2"]);
     let urls = format!("etcd_name = 'one'\netcd_url = {clients}\netcd_peer_url = {own}");
     let mut nodes = Nodes::of(cluster, &format!("{PLAIN}{urls}\n"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    nodes.start(1);
     let add = |urls| nodes.post(1, "cluster/member/add", &json!({ "peerURLs": urls })).1;
     let urls = json!(["http://127.0.0.1:1", "https://localhost:2"]);
     let first = json!({ "ID": "1", "name": "one", "peerURLs": own, "clientURLs": clients });
@@ -102,8 +99,7 @@ fn urls_of_members_are_listed_as_they_were_given() {
     let (node, peer_address) = (NodeId(2), "127.0.0.1:6".to_owned());
     let moved =
         MemberChange::Update { node, peer_address, client_address: "127.0.0.1:7".to_owned() };
-    runtime()
-        .block_on(async { nodes.cluster.client().change_membership(moved, None).await.unwrap() });
+    nodes.cluster.call(async |client| client.change_membership(moved, None).await).unwrap();
     let listed = nodes.ok(1, "cluster/member/list", &json!({ "linearizable": true }));
     assert_eq!(listed["members"][1]["peerURLs"], json!(["http://127.0.0.1:6"]));
 }

@@ -27,11 +27,11 @@ fn watches_leases_and_requests_are_counted() {
     let mut watch = nodes.send(1, &json_call("watch", "", &format!("{create}{create}")));
     let _created = (watch.status(), watch.next(), watch.next());
     for lease in 1..=3 {
-        nodes.ok(1, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
+        nodes.grant(1, lease);
     }
     nodes.ok(1, "lease/revoke", &json!({ "ID": 1 }));
     nodes.post(1, "lease/revoke", &json!({ "ID": 1 }));
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+    nodes.put(1, "a", "");
     nodes.ok(1, "lease/grant", &json!({ "TTL": 1 }));
     until_shown(
         &nodes,
@@ -64,7 +64,7 @@ fn watches_leases_and_requests_are_counted() {
 #[test]
 fn bytes_of_calls_flushes_and_round_trips_are_counted() {
     let nodes = Nodes::started(3);
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes(&"v".repeat(30_000)) }));
+    nodes.put(1, "a", &"v".repeat(30_000));
     (0..2).for_each(|_| drop(nodes.ok(1, "kv/range", &json!({ "key": bytes("a") }))));
     let create = json!({ "create_request": { "key": bytes("a"), "start_revision": 1 } });
     let mut watch = nodes.call(1, "", "watch", &create);

@@ -31,8 +31,8 @@ fn import(nodes: &Nodes, file: &Path) -> Finished {
 #[test]
 fn only_root_saves_a_snapshot_and_a_new_cluster_continues_from_it() {
     let nodes = Nodes::started(1);
-    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1") }));
+    nodes.grant(1, 7);
+    nodes.put(1, "a", "1");
     nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("2"), "lease": 7 }));
     nodes.ok(1, "auth/user/add", &json!({ "name": "other", "password": "other" }));
     nodes.enable_with_root(&json!({ "name": "root", "password": "root" }));
@@ -85,7 +85,7 @@ fn clients_that_leave_free_their_places_and_their_files() {
         reply
     });
     let mut third = nodes.call(1, "", "maintenance/snapshot", &json!({}));
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("b") }));
+    nodes.put(1, "b", "");
     assert_eq!(files(), 2, "the third one waits");
     drop(clients);
     assert_eq!(third.status(), 200);

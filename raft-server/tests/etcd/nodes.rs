@@ -48,6 +48,18 @@ impl Nodes {
         self.cluster.configure(node, &format!("listen_etcd = \"{address}\"\n{settings}"));
     }
 
+    /// Starts a node, and waits until it serves reads.
+    pub(crate) fn start(&mut self, node: u64) {
+        self.cluster.start(node);
+        self.wait_until_ready(node);
+    }
+
+    /// Starts a node, and waits only until its port is open.
+    pub(crate) fn start_until_open(&mut self, node: u64) {
+        self.cluster.start(node);
+        self.wait_until_open(node);
+    }
+
     pub(crate) fn wait_until_ready(&self, node: u64) {
         let read = || {
             TcpStream::connect(self.address(node)).ok()?;
@@ -90,9 +102,24 @@ impl Nodes {
 
     /// The response of a call that succeeds.
     pub(crate) fn ok(&self, node: u64, path: &str, body: &Value) -> Value {
-        let (status, response) = self.post(node, path, body);
+        self.ok_as(node, "", path, body)
+    }
+
+    /// The same with a token.
+    pub(crate) fn ok_as(&self, node: u64, token: &str, path: &str, body: &Value) -> Value {
+        let (status, response) = self.call(node, token, path, body).whole();
         assert_eq!(status, 200, "{path} {body}: {response}");
         response
+    }
+
+    /// Sets a key, and returns the response.
+    pub(crate) fn put(&self, node: u64, key: &str, value: &str) -> Value {
+        self.ok(node, "kv/put", &json!({ "key": bytes(key), "value": bytes(value) }))
+    }
+
+    /// Grants a lease that outlasts the test.
+    pub(crate) fn grant(&self, node: u64, lease: u64) {
+        self.ok(node, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
     }
 
     /// Opens a watch with this request, and reads the response that it is created.

@@ -13,7 +13,7 @@ fn txn(nodes: &Nodes, ops: &[&Value]) -> (u16, Value) {
 #[test]
 fn put_within_a_deletion_with_an_open_end_is_applied_in_its_order() {
     let nodes = Nodes::started(1);
-    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    nodes.grant(1, 7);
     nodes.ok(1, "kv/put", &json!({ "key": bytes("b"), "value": bytes("old"), "lease": 7 }));
     let all = json!({ "key": bytes("a"), "range_end": bytes("\0") });
     let old = nodes.ok(1, "kv/range", &all)["kvs"][0].clone();

@@ -7,7 +7,7 @@ use raft_server::loopback_ports::LoopbackPorts;
 use raft_server_etcd_client::methods::HEALTH_WATCH;
 use serde_json::json;
 
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::nodes::{Nodes, PLAIN};
 use crate::http_text::{exchange, request};
 use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
@@ -17,11 +17,8 @@ fn every_port_has_the_checks_of_etcd() {
     let mut nodes = Nodes::new(1, &format!("{PLAIN}strict_readiness = true\n"));
     let reserved = LoopbackPorts::reserve(0, 1).unwrap();
     let (first, second) = (nodes.cluster.ports(1).http, reserved.tcp().next().unwrap());
-    let text = std::fs::read_to_string(nodes.cluster.config(1)).unwrap();
-    let text = text.replace(&format!("\"{first}\""), &format!("[\"{first}\", \"{second}\"]"));
-    std::fs::write(nodes.cluster.config(1), text).unwrap();
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    nodes.cluster.reconfigure(1, &format!("\"{first}\""), &format!("[\"{first}\", \"{second}\"]"));
+    nodes.start(1);
     let get = |address, target: &str| {
         let get = request(&format!("GET {target}"), &["Host: other.example"], "");
         let page = exchange(TcpStream::connect(address).unwrap(), &get);
@@ -52,7 +49,7 @@ fn member_reports_what_etcd_3_7_reports() {
     let status = nodes.ok(1, "maintenance/status", &json!({}));
     let fields = ["version", "storageVersion", "downgradeInfo"].map(|it| status[it].clone());
     assert_eq!(fields, [json!("3.7.4"), json!("3.7.0"), json!({})]);
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+    nodes.put(1, "a", "");
     let hashed = |revision| nodes.ok(1, "maintenance/hashkv", &json!({ "revision": revision }));
     assert_eq!([0, 1].map(|it| hashed(it)["hash_revision"].take()), ["2", "1"]);
     let (_, part) = nodes.post(1, "maintenance/snapshot", &json!({}));

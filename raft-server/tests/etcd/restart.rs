@@ -9,7 +9,6 @@ use super::auth::enable;
 use super::nodes::{Nodes, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::until_contains;
-use crate::runtime::runtime;
 
 fn revision(response: &Value) -> u64 {
     response["header"]["revision"].as_str().unwrap().parse().unwrap()
@@ -20,10 +19,10 @@ fn revision(response: &Value) -> u64 {
 fn member_without_a_quorum_keeps_its_last_rights() {
     let mut nodes = Nodes::started(3);
     let follower = nodes.leader() % 3 + 1;
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("app/secret") }));
+    nodes.put(1, "app/secret", "");
     let [root, _] = enable(&nodes);
     let revoke = json!({ "name": "test", "role": "app" });
-    assert_eq!(nodes.call(1, &root, "auth/user/revoke", &revoke).whole().0, 200);
+    nodes.ok_as(1, &root, "auth/user/revoke", &revoke);
     let endpoint = nodes.cluster.endpoint(follower);
     let read = |nodes: &Nodes| {
         let arguments = ["get", "app/secret", "--serializable", "--endpoints", &endpoint];
@@ -31,8 +30,7 @@ fn member_without_a_quorum_keeps_its_last_rights() {
     };
     until_contains(|| read(&nodes), "permission denied");
     nodes.cluster.kill_all();
-    nodes.cluster.start(follower);
-    nodes.wait_until_open(follower);
+    nodes.start_until_open(follower);
     let refusal = read(&nodes);
     assert!(refusal.contains("permission denied"), "{refusal}");
 }
@@ -43,14 +41,12 @@ fn first_read_and_first_watch_after_a_crash_have_all_that_the_member_had() {
     let follower = nodes.leader() % 3 + 1;
     // Only a store that is upgraded on the disk is read without a barrier.
     nodes.cluster.terminate(follower);
-    nodes.cluster.start(follower);
-    nodes.wait_until_ready(follower);
+    nodes.start(follower);
     let put = |number| json!({ "request_put": { "key": bytes(&format!("k{number}")) } });
     let txn = json!({ "success": (0..128).map(put).collect::<Vec<_>>() });
     let served = (0..60).map(|_| revision(&nodes.ok(follower, "kv/txn", &txn))).max().unwrap();
     nodes.cluster.kill(follower);
-    nodes.cluster.start(follower);
-    nodes.wait_until_open(follower);
+    nodes.start_until_open(follower);
     let create = json!({ "create_request": { "key": bytes("k0") } });
     let watch = nodes.call(follower, "", "watch", &create);
     let (status, read) =
@@ -66,7 +62,7 @@ fn first_read_and_first_watch_after_a_crash_have_all_that_the_member_had() {
 
 #[test]
 fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one() {
-    let (mut nodes, runtime) = (Nodes::started(3), runtime());
+    let mut nodes = Nodes::started(3);
     let survivor = nodes.leader() % 3 + 1;
     let other = survivor % 3 + 1;
     nodes.cluster.kill(survivor);
@@ -79,12 +75,9 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     }
     let other = nodes.cluster.recover(survivor, &["--apply", "--bump-revision", "0"]);
     other.expect(78, &["an earlier attempt skips revisions"]);
-    nodes.cluster.start(survivor);
-    nodes.wait_until_ready(survivor);
-    runtime.block_on(async {
-        let client = nodes.cluster.client();
-        let put = put_of("a", "new");
-        let written = client.put(put).await.unwrap().revision.get();
+    nodes.start(survivor);
+    nodes.cluster.call(async |client| {
+        let written = client.put(put_of("a", "new")).await.unwrap().revision.get();
         assert!((1_000_000_000..1_000_000_010).contains(&written), "{written}: skipped once");
         let from = Some(Revision(lost + 1));
         let mut watch = client

@@ -31,7 +31,7 @@ fn burst_of_new_watches_is_answered_on_the_same_connection() {
 fn answers_a_burst<Q: Message, A: Message + Default>(method: &Method<Q, A>, request: Q) {
     const COUNT: usize = 30_000;
     let nodes = Nodes::started(1);
-    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    nodes.grant(1, 7);
     runtime().block_on(async {
         // The responses leave far more slowly than the requests arrive.
         let connection = nodes.connect_with_window(1, 1 << 10).await.unwrap();
@@ -74,7 +74,7 @@ fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
     let observe = || {
         until_blocking(applied, || nodes.cluster.log(1));
         // These are behind every write that does not wait.
-        (0..30).for_each(|_| drop(nodes.ok(1, "kv/put", &json!({ "key": bytes("other") }))));
+        (0..30).for_each(|_| drop(nodes.put(1, "other", "")));
         let unread = applied();
         may_read.send_replace(true);
         unread
@@ -103,6 +103,6 @@ fn each_chunk_of_a_watch_in_json_has_one_message() {
         }
     };
     three_chunks();
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+    nodes.put(1, "a", "");
     three_chunks();
 }

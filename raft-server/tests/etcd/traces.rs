@@ -14,7 +14,6 @@ use crate::process::cluster::Cluster;
 use crate::process::http::get_from;
 use crate::process::keys::put_of;
 use crate::process::poll::{PATIENCE, until_blocking, until_contains, until_true};
-use crate::runtime::block_on;
 
 const ROLES: &str = "roles = [{ clients = [\"*\"], read = [\"\"], write = [\"a\"] }]\n";
 const CLIENT_SPAN: &str = "00000000000000aa";
@@ -135,8 +134,7 @@ fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged()
         Cluster::led_with(1, &format!("trace_one_in = 1\n{ROLES}{}", collector.setting()));
     cluster.run(&["get", "a"]);
     collector.receive("503 Service Unavailable");
-    let put = put_of("a", "1");
-    block_on(async { cluster.client().put(put).await.unwrap() });
+    cluster.call(async |client| client.put(put_of("a", "1")).await).unwrap();
     let put = collector.trace_with(|span| span["name"] == "Put");
     let stages = ["admit", "append", "commit", "apply", "respond"];
     assert_eq!(names(&put)[1..], [&stages[..], &["node 1: write log", "node 1: apply"]].concat());

@@ -3,21 +3,19 @@
 use raft_server::kv::protocol::MembershipReport;
 
 use super::cluster::Cluster;
-use super::operations::{until_membership, until_pinned};
+use super::operations::{pinned_leader, until_membership};
 use super::poll::{self, PATIENCE, until_contains};
 use super::program::{Running, copy_directory};
-use crate::runtime::runtime;
+use crate::runtime::block_on;
 
 /// As after a move into another network. The log has the earlier addresses, and every file the new ones.
 #[test]
 fn members_that_have_all_moved_find_each_other_by_their_files() {
-    let runtime = runtime();
     let mut cluster = Cluster::started(3);
-    runtime.block_on(until_pinned(&cluster.client()));
+    pinned_leader(&cluster);
     cluster.stop();
     for node in cluster.ids() {
-        let text = cluster.config_text(node).replace("127.0.0.1", "127.0.0.2");
-        std::fs::write(cluster.config(node), text).unwrap();
+        cluster.reconfigure(node, "127.0.0.1", "127.0.0.2");
         cluster.start(node);
     }
     let moved = |address: &String| address.replace("127.0.0.1", "127.0.0.2");
@@ -31,7 +29,7 @@ fn members_that_have_all_moved_find_each_other_by_their_files() {
             .iter()
             .all(|member| is_new(&member.peer_address) && is_new(&member.client_address))
     };
-    runtime.block_on(until_membership(&client, has_moved));
+    block_on(until_membership(&client, has_moved));
     for node in cluster.ids() {
         let is_recorded = || {
             let record = std::fs::read_to_string(cluster.data_dir(node).join("IDENTITY")).unwrap();
@@ -47,9 +45,8 @@ fn members_that_have_all_moved_find_each_other_by_their_files() {
 /// Both would acknowledge entries and vote as one node.
 #[test]
 fn process_with_a_copy_of_the_data_of_a_member_is_refused() {
-    let runtime = runtime();
     let mut cluster = Cluster::started(3);
-    runtime.block_on(until_pinned(&cluster.client()));
+    pinned_leader(&cluster);
     cluster.stop();
     let copy = cluster.path("copy");
     copy_directory(&cluster.data_dir(2), &copy);

@@ -5,7 +5,6 @@ use serde_json::Value;
 
 use super::cluster::Cluster;
 use super::poll::until_true;
-use crate::runtime::runtime;
 
 /// The line before the load begins.
 const BEGUN: &str = "the keys are below";
@@ -41,21 +40,18 @@ fn load_leaves_other_keys_and_their_history_and_reports_its_own() {
 #[test]
 fn load_outlasts_its_leader_and_is_deleted_after_a_signal() {
     let mut cluster = Cluster::led(3);
-    let (runtime, client) = (runtime(), cluster.client());
     let bench = cluster.run_beside("bench --rate 200 --clients 8 -o json");
     bench.until_printed(BEGUN);
-    let leader = runtime.block_on(cluster.leader(&client));
+    let leader = cluster.elected();
     cluster.kill(leader);
     let survivor = leader % 3 + 1;
-    let elected =
-        runtime.block_on(cluster.until(&client, survivor, |report| {
-            report.leader.is_some_and(|next| next.get() != leader)
-        }));
+    let elected = cluster
+        .until_status(survivor, |report| report.leader.is_some_and(|next| next.get() != leader));
     // These take longer than `bench` needs to notice the election.
     let enough = elected.revision.unwrap().get() + 300;
-    runtime.block_on(cluster.until(&client, survivor, |report| {
+    cluster.until_status(survivor, |report| {
         report.revision.is_some_and(|revision| revision.get() >= enough)
-    }));
+    });
     bench.interrupt();
     let bench = bench.finish();
     bench.expect(130, &[]);
@@ -110,6 +106,6 @@ fn load_is_not_begun_without_rights_space_sessions_or_a_leader() {
     let mut cluster = Cluster::new(2);
     refused(&cluster, "--timeout 0.2", "no node responds");
     cluster.start(1);
-    runtime().block_on(cluster.until(&cluster.client(), 1, |_| true));
+    cluster.status(1);
     refused(&cluster, "--timeout 3", "no node leads");
 }

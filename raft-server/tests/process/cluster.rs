@@ -4,6 +4,7 @@ use std::fs::File;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bench_kit::Setup;
@@ -12,10 +13,11 @@ use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::protocol::StatusReport;
 use raft_storage::{FileLogStore, RocksLogStore};
 use rustix::process::Signal;
+use tokio::runtime::Runtime;
 
 use super::poll::{self, PATIENCE};
 use super::program::{BINARY, Finished, Running, finish, program};
-use crate::runtime::block_on;
+use crate::runtime::{block_on, runtime};
 
 /// Settings with which the log keeps little, so that a node that was away for a few hundred writes
 /// needs a snapshot.
@@ -23,7 +25,11 @@ pub(crate) const SMALL_LOG: &str = "compaction_kept_entries = 100\ncompaction_ke
                                     compaction_follower_bytes = \"64KiB\"\n";
 
 /// Adds the waits and checks of tests to the files and processes of [`bench_kit::Cluster`].
-pub(crate) struct Cluster(bench_kit::Cluster);
+pub(crate) struct Cluster {
+    /// For [`Cluster::call`]. The connections of a client end with their runtime.
+    caller: OnceLock<(Client, Runtime)>,
+    processes: bench_kit::Cluster,
+}
 
 impl Cluster {
     /// Creates configurations and certificates for some nodes and starts none of them.
@@ -35,7 +41,7 @@ impl Cluster {
     pub(crate) fn with_id(id: ClusterId, count: usize) -> Self {
         let (nodes, has_http_port) = (count as u64, true);
         let setup = Setup { id, nodes, has_http_port, ..Setup::new(BINARY.into()) };
-        Self(bench_kit::Cluster::new(setup).unwrap())
+        Self { caller: OnceLock::new(), processes: bench_kit::Cluster::new(setup).unwrap() }
     }
 
     /// As [`Cluster::new`], with every node started.
@@ -45,9 +51,14 @@ impl Cluster {
 
     /// As [`Cluster::started`], with further settings in every configuration.
     pub(crate) fn started_with(count: usize, settings: &str) -> Self {
+        Self::started_with_each(count, |_| settings.to_owned())
+    }
+
+    /// As [`Cluster::started_with`], with other settings for each node.
+    pub(crate) fn started_with_each(count: usize, settings: impl Fn(u64) -> String) -> Self {
         let mut cluster = Self::new(count);
         for node in cluster.ids() {
-            cluster.configure(node, settings);
+            cluster.configure(node, &settings(node));
         }
         cluster.start_all();
         cluster
@@ -79,6 +90,13 @@ impl Cluster {
     pub(crate) fn configure(&self, node: u64, settings: &str) {
         let text = std::fs::read_to_string(self.config(node)).unwrap();
         std::fs::write(self.config(node), format!("{settings}{text}")).unwrap();
+    }
+
+    /// Replaces a text in the configuration of a node, which must have it.
+    pub(crate) fn reconfigure(&self, node: u64, from: &str, to: &str) {
+        let text = std::fs::read_to_string(self.config(node)).unwrap();
+        assert!(text.contains(from), "{text}");
+        std::fs::write(self.config(node), text.replace(from, to)).unwrap();
     }
 
     pub(crate) fn start_all(&mut self) {
@@ -172,13 +190,41 @@ impl Cluster {
         last
     }
 
-    /// As [`Cluster::leader`], for a thread without a runtime.
+    pub(crate) fn until_logged(&self, node: u64, text: &str) {
+        poll::until_contains(|| self.log(node), text);
+    }
+}
+
+/// For a thread without a runtime.
+impl Cluster {
+    /// Makes calls with a client that lasts as long as the cluster.
+    pub(crate) fn call<T>(&self, calls: impl AsyncFnOnce(&Client) -> T) -> T {
+        let (client, runtime) = self.caller.get_or_init(|| (self.client(), runtime()));
+        runtime.block_on(calls(client))
+    }
+
+    /// As [`Cluster::leader`].
     pub(crate) fn elected(&self) -> u64 {
         block_on(self.leader(&self.client()))
     }
 
-    pub(crate) fn until_logged(&self, node: u64, text: &str) {
-        poll::until_contains(|| self.log(node), text);
+    /// Waits until a node responds.
+    pub(crate) fn status(&self, node: u64) -> StatusReport {
+        self.until_status(node, |_| true)
+    }
+
+    /// As [`Cluster::until`].
+    pub(crate) fn until_status(
+        &self,
+        node: u64,
+        wanted: impl Fn(&StatusReport) -> bool,
+    ) -> StatusReport {
+        block_on(self.until(&self.client(), node, wanted))
+    }
+
+    /// As [`Cluster::settle`].
+    pub(crate) fn until_settled(&self, nodes: impl IntoIterator<Item = u64>) {
+        block_on(self.settle(&self.client(), nodes));
     }
 }
 
@@ -226,13 +272,13 @@ impl Deref for Cluster {
     type Target = bench_kit::Cluster;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.processes
     }
 }
 
 impl DerefMut for Cluster {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.0
+        &mut self.processes
     }
 }
 

@@ -11,7 +11,6 @@ use super::operations::{prevent_elections, transfer};
 use super::poll;
 use super::program::{finish, program};
 use crate::http_text::request_to;
-use crate::runtime::runtime;
 
 /// Waits until the overview that a node serves meets a condition.
 pub(super) fn overview_with(
@@ -30,11 +29,10 @@ pub(super) fn overview_with(
 fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down() {
     let mut cluster = Cluster::started(3);
     prevent_elections(&cluster);
-    let (runtime, client) = (runtime(), cluster.client());
-    let leader = runtime.block_on(cluster.leader(&client)) % 3 + 1;
+    let leader = cluster.elected() % 3 + 1;
     let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    runtime.block_on(transfer(&client, Some(NodeId(leader))));
-    runtime.block_on(client.put(put_of("secret", "secret"))).unwrap();
+    cluster.call(async |client| transfer(client, Some(NodeId(leader))).await);
+    cluster.call(async |client| client.put(put_of("secret", "secret")).await).unwrap();
 
     let member = |overview: &Value, node: u64| {
         overview["members"][usize::try_from(node - 1).unwrap()].clone()

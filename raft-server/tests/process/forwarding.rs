@@ -22,14 +22,11 @@ const KILLS: usize = 3;
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new(3);
     for node in cluster.ids() {
-        let listen = cluster.ports(node).client;
-        let mut text = format!("listen_client = \"{listen}\"\n{}", cluster.config_text(node));
         for other in cluster.ids().filter(|&other| other != REACHED) {
-            let member = format!("client = \"{}\"", cluster.ports(other).client);
-            text =
-                text.replace(&format!("\n{member}"), &format!("\nclient = \"127.0.0.1:{other}\""));
+            let member = format!("client = \"{}\"", cluster.endpoint(other));
+            cluster.reconfigure(node, &member, &format!("client = \"127.0.0.1:{other}\""));
         }
-        std::fs::write(cluster.config(node), text).unwrap();
+        cluster.configure(node, &format!("listen_client = \"{}\"\n", cluster.endpoint(node)));
     }
     cluster.start_all();
     cluster

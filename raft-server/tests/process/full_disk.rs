@@ -82,11 +82,9 @@ impl Ballast {
 
 /// Adds the data directory and further keys of the top level to a node's configuration.
 fn configure(cluster: &Cluster, node: u64, data_dir: &Path, keys: &str) {
-    let text = cluster.config_text(node);
     let plain = format!("data_dir = \"node-{node}\"");
-    assert!(text.contains(&plain), "{text}");
-    let text = text.replace(&plain, &format!("data_dir = {data_dir:?}"));
-    fs::write(cluster.config(node), format!("bootstrap = true\n{keys}\n{text}")).unwrap();
+    cluster.reconfigure(node, &plain, &format!("data_dir = {data_dir:?}"));
+    cluster.configure(node, &format!("bootstrap = true\n{keys}\n"));
 }
 
 async fn write(client: &Client, number: u64, bytes: usize, history: &mut History) {

@@ -8,7 +8,6 @@ use serde_json::Value;
 use super::cluster::Cluster;
 use super::poll::{self, PATIENCE};
 use crate::http_text::{exchange, request_to};
-use crate::runtime::runtime;
 
 /// Sends a request to node 1 and returns the whole response.
 pub(super) fn send(cluster: &Cluster, request: &str) -> String {
@@ -50,14 +49,10 @@ pub(crate) fn metric_in(page: &str, name: &str) -> u64 {
 
 #[test]
 fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
-    let mut cluster = Cluster::started(3);
-    let runtime = runtime();
-    let client = cluster.client();
-    runtime.block_on(cluster.leader(&client));
+    let mut cluster = Cluster::led(3);
     // A node that has applied nothing is not ready, although it knows the leader.
-    runtime.block_on(cluster.until(&client, 1, |report| {
-        report.leader.is_some() && report.applied_index > LogIndex::ZERO
-    }));
+    cluster
+        .until_status(1, |report| report.leader.is_some() && report.applied_index > LogIndex::ZERO);
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
     poll::until_contains(|| get(&cluster, "/readyz"), "HTTP/1.1 200");
     for line in [
@@ -85,7 +80,7 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
 
     cluster.kill(2);
     cluster.kill(3);
-    runtime.block_on(cluster.until(&client, 1, |report| report.leader.is_none()));
+    cluster.until_status(1, |report| report.leader.is_none());
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
     // A message that was on its way may name a leader once more, for an election timeout.
     let not_ready = poll::until_blocking(

@@ -5,20 +5,17 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft_core::LogIndex;
-use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::{
     KeyRange, KvOptions, KvStateMachine, QueryResultBody, RangeRequest, Revision, Txn, TxnOp,
 };
 use raft_server::loopback_ports::LoopbackPorts;
 use raft_server::loopback_proxy::LoopbackProxies;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, SMALL_LOG};
 use super::keys::put_of;
 use super::operations::transfer;
 use super::poll;
-use super::small_logs::{
-    assert_stores_are_equal, follower, leave_behind, metric, started_with, started_with_each,
-};
+use super::small_logs::{assert_stores_are_equal, follower, leave_behind, metric, started_with};
 use crate::runtime::runtime;
 
 /// The limit of the transfers that are cut, in bytes per second.
@@ -48,15 +45,14 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
     let reserved = LoopbackPorts::reserve(3, 0).unwrap();
     let listens: Vec<SocketAddr> = reserved.udp().collect();
     let listens = |node: u64| listens[usize::try_from(node).unwrap() - 1];
-    let mut cluster = started_with_each(|node| {
+    let mut cluster = Cluster::started_with_each(3, |node| {
         let listen = listens(node);
-        format!("listen_peer = \"{listen}\"\nsnapshot_bytes_per_second = {RATE}\n")
+        format!("{SMALL_LOG}listen_peer = \"{listen}\"\nsnapshot_bytes_per_second = {RATE}\n")
     });
     let routes: Vec<_> =
         cluster.ids().map(|node| (cluster.ports(node).peer, listens(node))).collect();
     let proxies = runtime.block_on(LoopbackProxies::start(&routes)).unwrap();
-    let client = cluster.client();
-    let (away, last) = runtime.block_on(leave_behind(&mut cluster, &client));
+    let (away, last) = leave_behind(&mut cluster);
 
     let started = Instant::now();
     cluster.start(away);
@@ -75,18 +71,18 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
 
     cluster.kill(away);
     cluster.start(away);
-    let cut = runtime.block_on(cluster.until(&client, away, |_| true));
+    let cut = cluster.status(away);
     assert!(cut.last_log.index <= last, "{cut:?}");
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 0);
 
     proxies.cut(place, false);
-    runtime.block_on(cluster.settle(&client, [away]));
+    cluster.until_settled([away]);
     poll::until_equal(|| metric(&cluster, away, "raft_snapshots_restored_total"), &1);
     let offsets = requested_offsets(&cluster, away);
     assert_eq!(offsets.first(), Some(&0));
     let resumed = *offsets.last().unwrap();
     assert!(resumed + SLACK_BYTES >= received, "{resumed} of {received} bytes were kept");
-    assert_stores_are_equal(&runtime, &client, &mut cluster);
+    assert_stores_are_equal(&mut cluster);
 }
 
 /// Rounds without `INSTALL_LOOP_ROUNDS`.
@@ -106,13 +102,14 @@ const POINTS: [&str; 5] = [
 const LATER_MAX: Duration = Duration::from_millis(40);
 
 /// Sets all keys to one number, in one transaction.
-async fn set_all(client: &Client, number: usize) {
+fn set_all(cluster: &Cluster, number: usize) {
     let put = |key| {
         let value = format!("{number:0VALUE_BYTES$}");
         TxnOp::Put(put_of(format!("key {key:02}"), value))
     };
     let then = (0..KEYS).map(put).collect();
-    client.txn(Txn { compare: Vec::new(), then, otherwise: Vec::new() }).await.unwrap();
+    let txn = Txn { compare: Vec::new(), then, otherwise: Vec::new() };
+    cluster.call(async |client| client.txn(txn).await).unwrap();
 }
 
 /// The number that all keys of a killed node have. Zero for an empty store: the node had all of its
@@ -141,24 +138,20 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
     println!("install loop: INSTALL_LOOP_SEED={seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
-    let runtime = runtime();
     // Each round needs a snapshot of its own: entries are not kept for the one before.
     let mut cluster = started_with("compaction_snapshot_bytes = \"64KiB\"\n");
-    let client = cluster.client();
-    runtime.block_on(set_all(&client, 0));
-    let away = runtime.block_on(follower(&cluster, &client));
-    runtime.block_on(cluster.settle(&client, [away]));
-    let mut last = runtime.block_on(cluster.until(&client, away, |_| true)).last_log.index;
+    set_all(&cluster, 0);
+    let away = follower(&cluster);
+    cluster.until_settled([away]);
+    let mut last = cluster.status(away).last_log.index;
     cluster.kill(away);
     let (mut newest, mut held) = (0, number_at(&cluster, away));
     for round in 0..rounds {
-        last = runtime.block_on(async {
-            for _ in 0..4 {
-                newest += 1;
-                set_all(&client, newest).await;
-            }
-            compact_after(&cluster, &client, last).await
-        });
+        for _ in 0..4 {
+            newest += 1;
+            set_all(&cluster, newest);
+        }
+        last = compact_after(&cluster, last);
         let logged = cluster.log(away).len();
         cluster.start(away);
         let random = POINTS[rng.usize(..POINTS.len())];
@@ -172,15 +165,16 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
         held = found;
     }
     cluster.start(away);
-    assert_stores_are_equal(&runtime, &client, &mut cluster);
+    assert_stores_are_equal(&mut cluster);
 }
 
 /// Compacts the log of the leader past an entry. Returns its last one. Another node leads before: a leader
 /// keeps the log for a node that was installing its snapshot.
-async fn compact_after(cluster: &Cluster, client: &Client, index: LogIndex) -> LogIndex {
-    transfer(client, None).await;
-    let leader = cluster.leader(client).await;
-    let first = client.compact_log(&cluster.endpoint(leader)).await.unwrap();
+fn compact_after(cluster: &Cluster, index: LogIndex) -> LogIndex {
+    cluster.call(async |client| transfer(client, None).await);
+    let leader = cluster.elected();
+    let first =
+        cluster.call(async |client| client.compact_log(&cluster.endpoint(leader)).await).unwrap();
     assert!(first > index.next(), "the log begins at {first}");
-    cluster.until(client, leader, |_| true).await.last_log.index
+    cluster.status(leader).last_log.index
 }

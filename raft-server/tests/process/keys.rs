@@ -4,6 +4,8 @@ use bytes::Bytes;
 use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::Put;
 
+use super::cluster::Cluster;
+
 /// A put that does not return the previous value.
 pub(crate) fn put_of(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Put {
     Put { key: key.into(), value: value.into(), prev_kv: false }
@@ -21,5 +23,16 @@ pub(crate) async fn expect_written(client: &Client, numbers: impl IntoIterator<I
     for number in numbers {
         let read = client.get(format!("key {number}").into()).await.unwrap();
         assert!(read.value.is_some(), "key {number} is lost");
+    }
+}
+
+/// The same for a thread without a runtime.
+impl Cluster {
+    pub(crate) fn write_keys(&self, numbers: impl IntoIterator<Item = u64>) {
+        self.call(async |client| write_keys(client, numbers).await);
+    }
+
+    pub(crate) fn expect_written(&self, numbers: impl IntoIterator<Item = u64>) {
+        self.call(async |client| expect_written(client, numbers).await);
     }
 }

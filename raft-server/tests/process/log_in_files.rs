@@ -2,29 +2,26 @@
 
 use super::program::{finish, program};
 use super::small_logs::{assert_stores_are_equal, leave_behind, started_with, write};
-use crate::runtime::runtime;
 
 /// Kills, restarts and an installed snapshot, with a log that is compacted all the time. A restart without
 /// the setting keeps the store of the log.
 #[test]
 fn nodes_with_logs_in_files_survive_kills_and_install_snapshots() {
-    let runtime = runtime();
     let mut cluster = started_with("log_store = \"files\"\n");
-    let client = cluster.client();
-    runtime.block_on(write(&client, "first", 200));
-    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
+    write(&cluster, "first", 200);
+    let (away, _) = leave_behind(&mut cluster);
     // The configuration does not name the store any more.
     for node in cluster.ids() {
         std::fs::write(cluster.config(node), cluster.config_text(node)).unwrap();
     }
     cluster.start(away);
-    runtime.block_on(cluster.settle(&client, [away]));
-    let leader = runtime.block_on(cluster.leader(&client));
+    cluster.until_settled([away]);
+    let leader = cluster.elected();
     cluster.kill(leader);
-    runtime.block_on(write(&client, "second", 200));
+    write(&cluster, "second", 200);
     cluster.start(leader);
-    runtime.block_on(cluster.settle(&client, [leader]));
-    assert_stores_are_equal(&runtime, &client, &mut cluster);
+    cluster.until_settled([leader]);
+    assert_stores_are_equal(&mut cluster);
     for node in cluster.ids() {
         let log = cluster.data_dir(node).join("log");
         assert!(log.join("segments").exists() && !log.join("db").exists(), "node {node}");

@@ -1,7 +1,6 @@
 //! The filter of the log of a running node.
 
 use super::cluster::Cluster;
-use crate::runtime::block_on;
 
 const DETAILED: &str = " DEBUG ";
 
@@ -34,7 +33,7 @@ fn only_administrators_change_the_level_and_they_need_no_leader() {
     }
     for (node, expected) in [(1, "lacks the right `administer`"), (2, "debug for")] {
         cluster.start(node);
-        block_on(cluster.until(&cluster.client(), node, |_| true));
+        cluster.status(node);
         let address = cluster.endpoint(node);
         let output = cluster.run(&["log-level", "debug", "--endpoints", &address]);
         assert!(output.stdout.contains(expected), "{output:?}");

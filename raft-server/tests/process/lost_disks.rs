@@ -2,10 +2,8 @@
 
 use super::cluster::Cluster;
 use super::http::get_from;
-use super::keys::{expect_written, write_keys};
-use super::operations::until_pinned;
+use super::operations::pinned_leader;
 use super::poll::until_contains;
-use crate::runtime::runtime;
 
 fn until_explained(cluster: &Cluster, node: u64, text: &str) {
     until_contains(|| get_from(cluster, node, "/explain"), text);
@@ -16,13 +14,9 @@ fn until_explained(cluster: &Cluster, node: u64, text: &str) {
 #[test]
 fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     let mut cluster = Cluster::started(3);
-    let (runtime, client) = (runtime(), cluster.client());
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        until_pinned(&client).await;
-        write_keys(&client, [0]).await;
-        cluster.settle(&client, [3]).await;
-    });
+    pinned_leader(&cluster);
+    cluster.write_keys([0]);
+    cluster.until_settled([3]);
     cluster.kill_all();
     for node in [1, 2] {
         std::fs::remove_dir_all(cluster.data_dir(node)).unwrap();
@@ -40,19 +34,13 @@ fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     }
     until_explained(&cluster, 3, "2 of 3 voters are needed, contact with 3 only");
     for node in cluster.ids() {
-        let is_without_leader = |status: &raft_server::kv::protocol::StatusReport| {
-            assert!(status.leader.is_none(), "node {node} knows a leader");
-            true
-        };
-        runtime.block_on(cluster.until(&client, node, is_without_leader));
+        assert!(cluster.status(node).leader.is_none(), "node {node} knows a leader");
     }
 
     // What the log of the wiped nodes names: the node with the data continues.
     cluster.kill_all();
     cluster.recover(3, &["--apply"]).expect(0, &["applied."]);
     cluster.start(3);
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        expect_written(&client, [0]).await;
-    });
+    cluster.elected();
+    cluster.expect_written([0]);
 }

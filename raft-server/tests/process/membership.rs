@@ -5,12 +5,11 @@ use std::time::Duration;
 use raft_core::NodeId;
 use raft_server::kv::client::Error;
 use raft_server::kv::protocol::{MemberRole, StatusReport};
-use tokio::runtime::Runtime;
 
 use super::cluster::Cluster;
 use super::http::get_from;
 use super::keys::put_of;
-use super::operations::{pinned_leader, until_membership, until_pinned};
+use super::operations::{pinned_leader, until_membership};
 use super::poll::{until, until_contains};
 use super::program::finish;
 use super::writers::Writers;
@@ -23,8 +22,7 @@ const WRITERS: usize = 4;
 fn wiped_node_neither_votes_nor_counts_until_it_is_replaced() {
     for bootstrap in [false, true] {
         let mut cluster = Cluster::started(3);
-        let runtime = runtime();
-        wipe_and_replace(&mut cluster, &runtime, bootstrap);
+        wipe_and_replace(&mut cluster, bootstrap);
         cluster.stop();
     }
 }
@@ -33,25 +31,23 @@ fn wiped_node_neither_votes_nor_counts_until_it_is_replaced() {
 fn replaced_node_counts_once_it_is_promoted() {
     for bootstrap in [false, true] {
         let mut cluster = Cluster::started(3);
-        let client = cluster.client();
-        let runtime = runtime();
-        let wiped = wipe_and_replace(&mut cluster, &runtime, bootstrap);
+        let wiped = wipe_and_replace(&mut cluster, bootstrap);
         cluster.succeed(&["members", "promote", &wiped.to_string(), "--wait", "20"]);
-        let former = runtime.block_on(cluster.leader(&client));
+        let former = cluster.elected();
         let third = (1..=3).find(|node| ![former, wiped].contains(node)).unwrap();
         cluster.kill(third);
-        runtime.block_on(client.put(put_of("after", "value"))).expect("the replaced node counts");
+        cluster
+            .call(async |client| client.put(put_of("after", "value")).await)
+            .expect("the replaced node counts");
         cluster.start(third);
-        runtime.block_on(cluster.until(&client, third, |report| report.leader.is_some()));
+        cluster.until_status(third, |report| report.leader.is_some());
         cluster.stop();
     }
 }
 
 /// Wipes a follower, checks that it neither votes nor counts, and replaces it.
-fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -> u64 {
-    let client = cluster.client();
-    let leader = runtime.block_on(cluster.leader(&client));
-    runtime.block_on(until_pinned(&client));
+fn wipe_and_replace(cluster: &mut Cluster, bootstrap: bool) -> u64 {
+    let leader = pinned_leader(cluster);
     let (wiped, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     cluster.wipe(wiped, bootstrap);
     cluster.until_logged(wiped, "it neither votes nor counts");
@@ -67,8 +63,8 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
 
     // Without the third member there is no quorum: the wiped one does not count.
     cluster.kill(other);
-    runtime.block_on(async {
-        cluster.until(&client, leader, |report| report.leader.is_none()).await;
+    cluster.until_status(leader, |report| report.leader.is_none());
+    block_on(async {
         let waits = cluster.client_with_timeout(Duration::from_millis(500));
         // The outcome of an attempt is unknown if the response comes after its time.
         let is_refused = async || {
@@ -78,7 +74,7 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
         until(is_refused, || "the write is not refused".to_owned()).await;
     });
     cluster.start(other);
-    runtime.block_on(client.put(put_of("before", "value"))).unwrap();
+    cluster.call(async |client| client.put(put_of("before", "value")).await).unwrap();
 
     cluster.succeed(&replace);
     wiped
@@ -95,7 +91,7 @@ fn longer_list_of_members_changes_no_membership() {
         cluster.list_members(node, &[1, 2, 3, 4, 5]);
         let checked = cluster.check(node, &[]).stderr;
         cluster.start_with(node, node == 1);
-        block_on(cluster.until(&cluster.client(), node, |report| report.leader.is_some()));
+        cluster.until_status(node, |report| report.leader.is_some());
         for (printed, known) in [
             (checked, "at the last start it had 1, 2, 3"),
             (cluster.log(node), "members of the cluster are 1, 2, 3"),
@@ -124,7 +120,7 @@ fn node_that_was_bootstrapped_with_another_list_ends_with_a_configuration_error(
     std::fs::remove_dir_all(cluster.data_dir(3)).unwrap();
     cluster.list_members(3, &[1, 2, 3]);
     cluster.start(3);
-    block_on(cluster.until(&cluster.client(), 3, |report| report.leader.is_some()));
+    cluster.until_status(3, |report| report.leader.is_some());
     cluster.stop();
 }
 
@@ -151,11 +147,8 @@ fn refusals_of_changes_name_what_to_do() {
 fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
     let mut cluster = Cluster::three_started_of(6);
     let runtime = runtime();
-    let client = cluster.client();
-    let writers = runtime.block_on(async {
-        cluster.leader(&client).await;
-        Writers::start(&cluster, WRITERS)
-    });
+    cluster.elected();
+    let writers = runtime.block_on(async { Writers::start(&cluster, WRITERS) });
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         // The new node lists one member only, which need not be the leader.
         cluster.list_members(new, &[old, new]);
@@ -168,20 +161,17 @@ fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
         assert!(cluster.terminate(old).success(), "{}", cluster.log(old));
     }
     let has_enough = |status: &StatusReport| status.revision.is_some_and(|it| it.get() > 100);
-    runtime.block_on(cluster.until(&client, 6, has_enough));
+    cluster.until_status(6, has_enough);
     let history = runtime.block_on(writers.stop());
     assert_eq!((history.unknown, history.refused), (0, 0), "no call fails");
     assert!(history.acknowledged.len() > 100, "{} writes", history.acknowledged.len());
-    let report = runtime.block_on(until_membership(&client, |report| report.is_final));
+    let report = block_on(until_membership(&cluster.client(), |report| report.is_final));
     let voters = report.members.iter().filter(|member| member.role == MemberRole::Voter);
     let voters: Vec<_> = voters.map(|member| member.node).collect();
     assert_eq!(voters, [4, 5, 6].map(NodeId));
-    runtime.block_on(async {
-        for node in 4..=6 {
-            let applied = |status: &StatusReport| status.applied_index >= report.last_index;
-            cluster.until(&client, node, applied).await;
-        }
-    });
+    for node in 4..=6 {
+        cluster.until_status(node, |status| status.applied_index >= report.last_index);
+    }
     cluster.stop();
     for node in 4..=6 {
         let (missing, _) = history.missing_from(&cluster.data_dir(node), cluster.identity(node));

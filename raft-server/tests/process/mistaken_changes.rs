@@ -4,7 +4,6 @@ use super::cluster::Cluster;
 use super::http::get_from;
 use super::operations::pinned_leader;
 use super::poll::until_contains;
-use crate::runtime::block_on;
 
 #[test]
 fn a_change_that_names_the_healthy_node_or_a_wrong_incarnation_is_refused() {
@@ -12,7 +11,7 @@ fn a_change_that_names_the_healthy_node_or_a_wrong_incarnation_is_refused() {
     let leader = pinned_leader(&cluster);
     let (lost, healthy) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     cluster.wipe(lost, false);
-    block_on(cluster.until(&cluster.client(), lost, |_| true));
+    cluster.status(lost);
     let overview = || get_from(&cluster, healthy, "/v1/overview");
     until_contains(overview, "\"is_disconnected\":true");
 
@@ -31,9 +30,7 @@ fn a_change_that_names_the_healthy_node_or_a_wrong_incarnation_is_refused() {
         members(&command).expect_error(4, &[reason]);
     }
     members(&format!("replace {lost} --incarnation {incarnation}")).success();
-    block_on(cluster.until(&cluster.client(), lost, |status| {
-        status.leader.is_some() && status.problem.is_none()
-    }));
+    cluster.until_status(lost, |status| status.leader.is_some() && status.problem.is_none());
     members(&format!("replace {lost} --incarnation {incarnation}0 --force")).success();
     // That has cut the learner off. It still names the leader, and must not keep the client waiting.
     let learner = cluster.endpoint(lost);

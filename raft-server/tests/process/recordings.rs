@@ -5,7 +5,6 @@ use std::fs;
 use raft_testkit::replay::Replay;
 
 use super::cluster::Cluster;
-use crate::runtime::block_on;
 
 const KEY: &str = "confidential-key";
 const VALUE: &str = "private-value-of-a-customer";
@@ -17,12 +16,10 @@ fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
     cluster.succeed(&["get", KEY]);
     let killed = cluster.elected();
     let survivor = cluster.ids().find(|&node| node != killed).unwrap();
-    let before =
-        block_on(cluster.until(&cluster.client(), survivor, |it| it.leader.is_some())).term;
+    let before = cluster.until_status(survivor, |it| it.leader.is_some()).term;
     cluster.kill(killed);
-    let elected =
-        |it: &raft_server::kv::protocol::StatusReport| it.term > before && it.leader.is_some();
-    let term = block_on(cluster.until(&cluster.client(), survivor, elected)).term.to_string();
+    let elected = cluster.until_status(survivor, |it| it.term > before && it.leader.is_some());
+    let term = elected.term.to_string();
     cluster.succeed(&["put", KEY, VALUE]);
 
     let file = cluster.path("incident.recording");
@@ -75,7 +72,7 @@ fn only_administrators_get_a_recording_and_they_need_no_leader() {
         );
         cluster.configure(node, &format!("{role}\n{setting}\n"));
         cluster.start(node);
-        block_on(cluster.until(&cluster.client(), node, |_| true));
+        cluster.status(node);
         let (address, file) = (cluster.endpoint(node), cluster.path(&format!("{node}.recording")));
         let output =
             cluster.run(&["record", "save", file.to_str().unwrap(), "--endpoints", &address]);

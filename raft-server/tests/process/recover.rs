@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::http::json_from;
-use super::keys::{expect_written, write_keys};
+use super::keys::write_keys;
 use super::poll::{PATIENCE, until_blocking};
 use super::program::finish;
 use crate::runtime::runtime;
@@ -14,18 +14,21 @@ fn history(cluster: &Cluster, node: u64) -> String {
     until_blocking(read, || format!("node {node} has no history"))
 }
 
+/// Writes the report of a node, and returns the flag that names it.
+fn report_flag(cluster: &Cluster, node: u64) -> String {
+    let report = cluster.path(&format!("node-{node}.json"));
+    std::fs::write(&report, cluster.recover(node, &["--output", "json"]).printed()).unwrap();
+    format!("--report={}", report.display())
+}
+
 /// Two of three nodes are lost for good. The third one continues alone, with every write that was
 /// acknowledged, and refuses a member of the old cluster that returns.
 #[test]
 fn last_node_of_three_continues_with_all_acknowledged_writes() {
     const WRITES: u64 = 20;
-    let mut cluster = Cluster::started(3);
-    let (runtime, client) = (runtime(), cluster.client());
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        write_keys(&client, 0..WRITES).await;
-        cluster.settle(&client, [3]).await;
-    });
+    let mut cluster = Cluster::led(3);
+    cluster.write_keys(0..WRITES);
+    cluster.until_settled([3]);
     let lost = history(&cluster, 3);
     cluster.kill_all();
     let planned = [
@@ -38,12 +41,10 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
     cluster.recover(3, &[]).expect(0, &["epoch        1", "voters 3, outgoing none"]);
 
     cluster.start(3);
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        expect_written(&client, 0..WRITES).await;
-        write_keys(&client, [WRITES]).await;
-        expect_written(&client, [WRITES]).await;
-    });
+    cluster.elected();
+    cluster.expect_written(0..WRITES);
+    cluster.write_keys([WRITES]);
+    cluster.expect_written([WRITES]);
 
     assert_ne!(history(&cluster, 3), lost);
 
@@ -53,7 +54,7 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
     cluster.succeed(&["members", "add", &member]);
     cluster.start(1);
     cluster.until_logged(1, "the cluster was recovered without one of them");
-    runtime.block_on(expect_written(&client, [WRITES]));
+    cluster.expect_written([WRITES]);
     assert!(cluster.is_running(3), "{}", cluster.log(3));
 }
 
@@ -64,7 +65,6 @@ fn member_that_had_joined_is_refused_after_a_recovery_without_it() {
     cluster.list_members(1, &[1]);
     cluster.start(1);
     cluster.start_with(2, false);
-    let (runtime, client) = (runtime(), cluster.client());
     cluster.elected();
     let member = cluster.member(2);
     cluster.succeed(&["members", "add", &member, "--promote", "--wait", "20"]);
@@ -75,7 +75,7 @@ fn member_that_had_joined_is_refused_after_a_recovery_without_it() {
     cluster.kill(1);
     cluster.recover(1, &["--apply"]).expect(0, &["applied."]);
     cluster.start(1);
-    runtime.block_on(write_keys(&client, [1]));
+    cluster.write_keys([1]);
     cluster.start(2);
     cluster.succeed(&["members", "add", &member]);
     cluster.until_logged(2, "the cluster was recovered without one of them");
@@ -87,41 +87,31 @@ fn member_that_had_joined_is_refused_after_a_recovery_without_it() {
 fn entries_that_the_last_node_did_not_know_to_be_committed_take_effect() {
     const WRITES: u64 = 10;
     let mut cluster = Cluster::started(3);
-    let (runtime, client) = (runtime(), cluster.client());
-    let leader = runtime.block_on(cluster.leader(&client));
+    let leader = cluster.elected();
     let last = leader % 3 + 1;
     cluster.kill(6 - leader - last);
-    runtime.block_on(write_keys(&client, 0..WRITES));
+    cluster.write_keys(0..WRITES);
     cluster.kill(last);
     cluster.kill(leader);
     cluster.recover(last, &["--apply"]).expect(0, &["applied."]);
     cluster.start(last);
-    runtime.block_on(expect_written(&client, 0..WRITES));
+    cluster.expect_written(0..WRITES);
 }
 
 /// A node that is not the most up to date would lose entries, and one of a cluster that has a
 /// majority needs no recovery.
 #[test]
 fn recovery_is_refused_if_it_would_lose_what_is_left() {
-    let mut cluster = Cluster::started(3);
-    let (runtime, client) = (runtime(), cluster.client());
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        write_keys(&client, [1]).await;
-        cluster.settle(&client, [1, 2]).await;
-    });
+    let mut cluster = Cluster::led(3);
+    cluster.write_keys([1]);
+    cluster.until_settled([1, 2]);
     cluster.kill(1);
-    runtime.block_on(async {
-        cluster.leader(&client).await;
-        write_keys(&client, [2]).await;
-    });
+    cluster.elected();
+    cluster.write_keys([2]);
     cluster.recover(2, &[]).expect(75, &["in use by process"]);
     cluster.kill(2);
     cluster.kill(3);
-    let printed = cluster.recover(2, &["--output", "json"]).printed();
-    let report = cluster.path("node-2.json");
-    std::fs::write(&report, printed).unwrap();
-    let report = format!("--report={}", report.display());
+    let report = report_flag(&cluster, 2);
     let inspected = cluster.recover(1, &[&report]);
     inspected.expect(78, &["epoch        0", "no plan: 2 of 3 voters have their data"]);
     let refused = cluster.recover(1, &[&report, "--apply"]);
@@ -143,9 +133,7 @@ fn recovery_is_refused_with_a_report_of_another_history() {
         runtime().block_on(write_keys(&client, [node]));
         cluster.kill(node);
     }
-    let report = cluster.path("node-2.json");
-    std::fs::write(&report, cluster.recover(2, &["--output", "json"]).printed()).unwrap();
-    let report = format!("--report={}", report.display());
+    let report = report_flag(&cluster, 2);
     cluster.recover(1, &[&report, "--force", "--apply"]).expect(78, &["node 2 holds history"]);
 }
 

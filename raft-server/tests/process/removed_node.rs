@@ -10,7 +10,6 @@ use raft_transport_quic::{QuicConfig, QuicTransport};
 
 use super::cluster::Cluster;
 use super::poll::until;
-use crate::runtime::runtime;
 
 /// Records the refusals by the members.
 #[derive(Default)]
@@ -67,9 +66,7 @@ async fn key_of_a_removed_node_opens_no_connection_to_the_members() {
 #[test]
 fn member_that_knows_no_other_member_any_more_is_repaired() {
     let mut cluster = Cluster::three_started_of(5);
-    let client = cluster.client();
-    let runtime = runtime();
-    runtime.block_on(cluster.leader(&client));
+    cluster.elected();
     cluster.kill(3);
     for (old, new) in [(1, 4), (2, 5)] {
         cluster.list_members(new, &[old, new]);
@@ -81,7 +78,6 @@ fn member_that_knows_no_other_member_any_more_is_repaired() {
     }
     cluster.succeed(&["put", "key", "value"]);
     cluster.start(3);
-    runtime
-        .block_on(cluster.until(&client, 3, |status| matches!(status.leader, Some(NodeId(4 | 5)))));
+    cluster.until_status(3, |status| matches!(status.leader, Some(NodeId(4 | 5))));
     cluster.stop();
 }

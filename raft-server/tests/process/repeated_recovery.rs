@@ -2,12 +2,10 @@
 
 use std::fs;
 
-use tokio::runtime::Runtime;
-
 use super::cluster::Cluster;
 use super::keys::{expect_written, write_keys};
 use super::program::{Finished, copy_directory};
-use crate::runtime::runtime;
+use crate::runtime::block_on;
 
 /// The survivors of four nodes.
 const SURVIVORS: [u64; 2] = [3, 4];
@@ -31,14 +29,10 @@ struct Survivors {
 }
 
 impl Survivors {
-    fn new(runtime: &Runtime) -> Self {
-        let mut cluster = Cluster::started(4);
-        let client = cluster.client();
-        runtime.block_on(async {
-            cluster.leader(&client).await;
-            write_keys(&client, 0..WRITES).await;
-            cluster.settle(&client, SURVIVORS).await;
-        });
+    fn new() -> Self {
+        let mut cluster = Cluster::led(4);
+        cluster.write_keys(0..WRITES);
+        cluster.until_settled(SURVIVORS);
         cluster.kill_all();
         let member = |node| cluster.member(node);
         let members = format!("--members={}", SURVIVORS.map(member).join(","));
@@ -90,14 +84,14 @@ impl Survivors {
     }
 
     /// Starts a survivor without the other one, and kills it once it responds.
-    fn run_alone(&mut self, node: u64, runtime: &Runtime) {
+    fn run_alone(&mut self, node: u64) {
         self.cluster.start(node);
-        runtime.block_on(self.cluster.until(&self.cluster.client(), node, |_| true));
+        self.cluster.status(node);
         self.cluster.kill(node);
     }
 
     /// Starts the survivors, which have all writes and accept another one, and kills them.
-    fn run_as_one_cluster(&mut self, runtime: &Runtime) {
+    fn run_as_one_cluster(&mut self) {
         let cluster = &mut self.cluster;
         let [one, other] = SURVIVORS.map(|node| {
             let record = fs::read_to_string(cluster.data_dir(node).join("IDENTITY")).unwrap();
@@ -107,7 +101,7 @@ impl Survivors {
         SURVIVORS.iter().for_each(|node| cluster.start(*node));
         let endpoints = SURVIVORS.map(|node| cluster.endpoint(node));
         let client = cluster.client_of(endpoints.into(), super::poll::PATIENCE);
-        runtime.block_on(async {
+        block_on(async {
             expect_written(&client, 0..WRITES).await;
             write_keys(&client, [WRITES]).await;
         });
@@ -121,8 +115,7 @@ impl Survivors {
 /// Survivors of different epochs refuse each other, and their data are the last copies.
 #[test]
 fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
-    let runtime = runtime();
-    let mut survivors = Survivors::new(&runtime);
+    let mut survivors = Survivors::new();
     let attempts = [Attempt::Draft, Attempt::Identity, Attempt::Complete];
     for (first, second) in attempts.into_iter().flat_map(|at| [(at, Attempt::None), (at, at)]) {
         println!("{first:?} at node 3, {second:?} at node 4");
@@ -143,7 +136,7 @@ fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
         survivors.apply(node);
         survivors.apply(node);
     }
-    survivors.run_as_one_cluster(&runtime);
+    survivors.run_as_one_cluster();
     // The recovered cluster was in operation: it has a majority, which continues without a recovery.
     let report = format!("--report={}", survivors.cluster.path("report-4.json").display());
     survivors.report(4);
@@ -155,8 +148,7 @@ fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
 #[test]
 fn survivors_form_one_cluster_after_random_attempts() {
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
-    let runtime = runtime();
-    let mut survivors = Survivors::new(&runtime);
+    let mut survivors = Survivors::new();
     for seed in 0..seeds {
         println!("seed {seed}");
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -170,7 +162,7 @@ fn survivors_form_one_cluster_after_random_attempts() {
                 0 => survivors.attempt_again(node, Attempt::Draft),
                 1 => survivors.attempt_again(node, Attempt::Identity),
                 2 => survivors.attempt_again(node, Attempt::Complete),
-                3 => survivors.run_alone(node, &runtime),
+                3 => survivors.run_alone(node),
                 _ => survivors.report(node),
             }
         }
@@ -180,11 +172,11 @@ fn survivors_form_one_cluster_after_random_attempts() {
             let data = survivors.cluster.data_dir(rng.choice(SURVIVORS).unwrap());
             let before = survivors.cluster.path("data-before");
             copy_directory(&data, &before);
-            survivors.run_as_one_cluster(&runtime);
+            survivors.run_as_one_cluster();
             copy_directory(&before, &data);
             SURVIVORS.iter().for_each(|node| survivors.report(*node));
             SURVIVORS.iter().for_each(|node| println!("{:?}", survivors.try_apply(*node)));
         }
-        survivors.run_as_one_cluster(&runtime);
+        survivors.run_as_one_cluster();
     }
 }

@@ -7,7 +7,6 @@ use super::cluster::Cluster;
 use super::http::json_from;
 use super::operations::pinned_leader;
 use super::poll::{until_blocking, until_equal};
-use crate::runtime::runtime;
 
 /// A setting as the status page of a node shows it.
 fn setting(cluster: &Cluster, node: u64, name: &str) -> Value {
@@ -107,12 +106,10 @@ fn limit_of_sessions_changes_at_every_node() {
 #[test]
 fn voter_with_a_higher_priority_becomes_the_leader() {
     let mut cluster = Cluster::started(3);
-    let client = cluster.client();
-    let runtime = runtime();
     let leader = pinned_leader(&cluster);
     let preferred = leader % 3 + 1;
     cluster.succeed(&["members", "update", &preferred.to_string(), "--priority", "200"]);
-    runtime.block_on(cluster.until(&client, preferred, |it| it.leader == Some(NodeId(preferred))));
+    cluster.until_status(preferred, |it| it.leader == Some(NodeId(preferred)));
     let members = cluster.run(&["members", "list", "-o", "json"]).json();
     let priorities: Vec<_> =
         members["members"].as_array().unwrap().iter().map(|member| &member["priority"]).collect();

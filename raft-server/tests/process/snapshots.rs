@@ -1,27 +1,24 @@
 //! Compaction and snapshots between processes.
 
-use bytes::Bytes;
 use raft_core::{LogIndex, Term};
 
 use super::cluster::Cluster;
 use super::full_disk::with_small_file_systems;
 use super::installs::received_bytes;
-use super::operations::until_pinned;
+use super::operations::pinned_leader;
 use super::poll;
+use super::program::{Finished, finish};
 use super::small_logs::{assert_stores_are_equal, leave_behind, metric, started_with, write};
-use crate::runtime::runtime;
 
 #[test]
 fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
-    let runtime = runtime();
     let mut cluster = started_with("");
-    let client = cluster.client();
-    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
+    let (away, _) = leave_behind(&mut cluster);
     cluster.start(away);
-    runtime.block_on(cluster.settle(&client, [away]));
+    cluster.until_settled([away]);
     poll::until_equal(|| metric(&cluster, away, "raft_snapshots_restored_total"), &1);
-    runtime.block_on(write(&client, "after", 1_000));
-    runtime.block_on(cluster.settle(&client, [away]));
+    write(&cluster, "after", 1_000);
+    cluster.until_settled([away]);
     for node in cluster.ids() {
         let bytes = || metric(&cluster, node, "raft_log_bytes");
         poll::until_true(
@@ -32,20 +29,18 @@ fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
     // A restart continues with the compacted log.
     cluster.kill(away);
     cluster.start(away);
-    runtime.block_on(cluster.settle(&client, [away]));
+    cluster.until_settled([away]);
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 0);
-    assert_stores_are_equal(&runtime, &client, &mut cluster);
+    assert_stores_are_equal(&mut cluster);
 }
 
 /// A crash leaves the old or the new state: the snapshot is received further, or it is restored
 /// again.
 #[test]
 fn kill_during_an_install_leaves_the_old_or_the_new_state() {
-    let runtime = runtime();
     // A transfer takes about two seconds.
     let mut cluster = started_with("snapshot_bytes_per_second = \"1MiB\"\n");
-    let client = cluster.client();
-    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
+    let (away, _) = leave_behind(&mut cluster);
 
     cluster.start(away);
     let received = || (received_bytes(&cluster, away) > 256 << 10).then_some(());
@@ -57,16 +52,14 @@ fn kill_during_an_install_leaves_the_old_or_the_new_state() {
     cluster.kill(away);
 
     cluster.start(away);
-    assert_stores_are_equal(&runtime, &client, &mut cluster);
+    assert_stores_are_equal(&mut cluster);
 }
 
 /// A transfer takes minutes if the store is large: an operator must see that it advances.
 #[test]
 fn transfer_of_a_snapshot_is_shown_in_percent_and_bytes() {
-    let runtime = runtime();
     let mut cluster = started_with("snapshot_bytes_per_second = \"256KiB\"\n");
-    let client = cluster.client();
-    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
+    let (away, _) = leave_behind(&mut cluster);
     cluster.start(away);
     let expected = [
         ("status", format!("to node {away}: ")),
@@ -86,16 +79,14 @@ fn transfer_of_a_snapshot_is_shown_in_percent_and_bytes() {
 /// A backup that cannot be restored is found when it is made, not when it is needed.
 #[test]
 fn saved_snapshot_is_verified_and_damage_is_found() {
-    let runtime = runtime();
     let cluster = Cluster::started(1);
-    let client = cluster.client();
-    runtime.block_on(write(&client, "key", 300));
+    write(&cluster, "key", 300);
     let path = cluster.path("saved.snapshot");
     let file = path.to_str().unwrap();
 
     let saved = cluster.succeed(&["snapshot", "save", file, "--output", "json"]);
     let status = cluster.succeed(&["snapshot", "status", file, "--output", "json"]);
-    let report = runtime.block_on(cluster.until(&client, 1, |_| true));
+    let report = cluster.status(1);
     for expected in [
         format!("\"last_index\":{}", report.applied_index),
         format!("\"cluster\":\"{}\"", cluster.id()),
@@ -124,12 +115,10 @@ fn saved_snapshot_is_verified_and_damage_is_found() {
 
 #[test]
 fn log_is_compacted_on_demand() {
-    let runtime = runtime();
     let mut cluster = Cluster::started(1);
-    let client = cluster.client();
-    runtime.block_on(write(&client, "key", 50));
+    write(&cluster, "key", 50);
     let compacted = cluster.succeed(&["compact-log"]);
-    let report = runtime.block_on(cluster.until(&client, 1, |_| true));
+    let report = cluster.status(1);
     assert!(report.first_index > LogIndex(50), "{report:?}");
     assert!(compacted.contains(&format!("begins at entry {}", report.first_index)), "{compacted}");
     cluster.kill(1);
@@ -141,14 +130,10 @@ fn log_is_compacted_on_demand() {
 /// A backup at regular times must not fail because nothing was written since the last one.
 #[test]
 fn backup_of_an_unchanged_state_succeeds_and_replaces_no_other_file() {
-    let runtime = runtime();
     let cluster = Cluster::started(1);
-    let client = cluster.client();
-    runtime.block_on(async {
-        write(&client, "key", 3).await;
-        // The leader appends the incarnations of the members.
-        until_pinned(&client).await;
-    });
+    write(&cluster, "key", 3);
+    // The leader appends the incarnations of the members.
+    pinned_leader(&cluster);
     let directory = cluster.path("backups");
     let arguments = ["backup", "-o", "raw", "--directory", directory.to_str().unwrap()];
     let into = cluster.path("backups/saved");
@@ -163,7 +148,7 @@ fn backup_of_an_unchanged_state_succeeds_and_replaces_no_other_file() {
     let again = cluster.run(&arguments);
     assert_eq!((again.code, again.printed()), (first.code, first.printed()));
     let other = Cluster::started(1);
-    runtime.block_on(write(&other.client(), "other", 3));
+    write(&other, "other", 3);
     other.succeed(&["snapshot", "save", other.path("s").to_str().unwrap()]);
     std::fs::copy(other.path("s"), first.printed().trim()).unwrap();
     cluster.run(&arguments).expect(1, &["holds another state"]);
@@ -172,38 +157,39 @@ fn backup_of_an_unchanged_state_succeeds_and_replaces_no_other_file() {
 /// A node with so many keys `saved/NUMBER`, and the path of their snapshot in its directory.
 fn saved_cluster(keys: usize) -> (Cluster, String) {
     let cluster = Cluster::started(1);
-    runtime().block_on(write(&cluster.client(), "saved", keys));
+    write(&cluster, "saved", keys);
     let file = cluster.path("saved.snapshot").display().to_string();
     cluster.succeed(&["snapshot", "save", &file]);
     (cluster, file)
 }
 
+/// Restores a snapshot with the configuration of a node.
+fn restore(cluster: &Cluster, node: u64, file: &str, flags: &[&str]) -> Finished {
+    finish(cluster.command_on(node, &["snapshot", "restore", file]).args(flags))
+}
+
 /// A backup is worth what its restore is worth: a new cluster continues from the saved state.
 #[test]
 fn new_cluster_continues_from_a_saved_snapshot() {
-    let runtime = runtime();
     let (saved, file) = saved_cluster(100);
 
     let mut restored = Cluster::new(3);
     for node in restored.ids() {
-        let config = restored.config(node);
-        let arguments = ["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
-        restored.succeed(&arguments);
-        restored.run(&arguments).expect(78, &["is not empty"]);
+        restore(&restored, node, &file, &[]).success();
+        restore(&restored, node, &file, &[]).expect(78, &["is not empty"]);
     }
-    let before = runtime.block_on(saved.client().get(Bytes::from_static(b"saved/99"))).unwrap();
+    let before = saved.call(async |client| client.get("saved/99".into()).await).unwrap();
     restored.start_all();
-    let client = restored.client();
-    runtime.block_on(write(&client, "later", 100));
+    write(&restored, "later", 100);
     for name in ["saved/99", "later/99"] {
-        let found = runtime.block_on(client.get(Bytes::from_static(name.as_bytes()))).unwrap();
+        let found = restored.call(async |client| client.get(name.into()).await).unwrap();
         assert!(found.value.is_some(), "{name} is missing");
     }
     // Clients may remember later revisions of the saved cluster.
-    let found = runtime.block_on(client.get(Bytes::from_static(b"later/0"))).unwrap();
+    let found = restored.call(async |client| client.get("later/0".into()).await).unwrap();
     let written = found.value.unwrap().mod_revision;
     assert!(written.get() > before.revision.get() + 1_000_000_000, "{written}");
-    assert_stores_are_equal(&runtime, &client, &mut restored);
+    assert_stores_are_equal(&mut restored);
 }
 
 /// The root of a mounted volume can be neither renamed nor removed, and has a directory of its file system.
@@ -212,7 +198,6 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
     with_small_file_systems(
         "process::snapshots::snapshot_is_restored_into_the_root_of_a_volume",
         |mounts| {
-            let runtime = runtime();
             let (_saved, file) = saved_cluster(10);
             let mut restored = Cluster::new(1);
             let volume = mounts.join("a");
@@ -221,14 +206,11 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
             std::fs::create_dir_all(volume.join("restoring/store")).unwrap();
             std::fs::create_dir(volume.join("log")).unwrap();
             let data_dir = format!("data_dir = {volume:?}\nstorage_reserve_bytes = 1");
-            let text = restored.config_text(1).replace("data_dir = \"node-1\"", &data_dir);
-            std::fs::write(restored.config(1), text).unwrap();
-            let config = restored.config(1);
-            let config = config.to_str().unwrap();
-            restored.run(&["serve", "--config", config]).expect(78, &["was interrupted"]);
-            restored.succeed(&["snapshot", "restore", &file, "--config", config]);
+            restored.reconfigure(1, "data_dir = \"node-1\"", &data_dir);
+            finish(&mut restored.serve(1)).expect(78, &["was interrupted"]);
+            restore(&restored, 1, &file, &[]).success();
             restored.start_with(1, false);
-            let found = runtime.block_on(restored.client().get(Bytes::from_static(b"saved/9")));
+            let found = restored.call(async |client| client.get("saved/9".into()).await);
             assert!(found.unwrap().value.is_some());
         },
     );
@@ -238,25 +220,20 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
 #[test]
 fn restored_cluster_needs_an_id_of_its_own() {
     let (saved, file) = saved_cluster(10);
-    let (config, data_dir) = (saved.config(1), saved.path("new"));
-    let mut arguments = vec!["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
-    arguments.extend(["--data-dir", data_dir.to_str().unwrap()]);
-    saved.run(&arguments).expect(78, &["set a new cluster_id"]);
-    arguments.push("--same-cluster-id");
-    saved.succeed(&arguments);
+    let data_dir = format!("--data-dir={}", saved.path("new").display());
+    restore(&saved, 1, &file, &[&data_dir]).expect(78, &["set a new cluster_id"]);
+    restore(&saved, 1, &file, &[&data_dir, "--same-cluster-id"]).success();
 }
 
 /// Terms are fencing tokens, and a backup knows none that came after it.
 #[test]
 fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
-    let runtime = runtime();
     let (_saved, file) = saved_cluster(1);
     let mut highest = Term(0);
     let mut expect_higher_term = |cluster: &mut Cluster| {
         cluster.start_with(1, false);
-        let client = cluster.client();
-        runtime.block_on(write(&client, "later", 1));
-        let term = runtime.block_on(cluster.until(&client, 1, |_| true)).term;
+        write(cluster, "later", 1);
+        let term = cluster.status(1).term;
         assert!(term > highest, "{term} after {highest}");
         highest = term;
         cluster.run(&["status", "--output", "json"]).expect(0, &[&format!("\"term\":{term}")]);
@@ -264,14 +241,12 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
         cluster.kill(1);
         term
     };
-    let restore = |flags: &[&str]| {
+    let restored = |flags: &[&str]| {
         let cluster = Cluster::new(1);
-        let config = cluster.config(1);
-        let arguments = ["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
-        (cluster.run(&[&arguments, flags].concat()).code, cluster)
+        (restore(&cluster, 1, &file, flags).code, cluster)
     };
-    expect_higher_term(&mut restore(&[]).1);
-    let (_, mut second) = restore(&[]);
+    expect_higher_term(&mut restored(&[]).1);
+    let (_, mut second) = restored(&[]);
     expect_higher_term(&mut second);
     second.recover(1, &["--apply", "--force"]).expect(0, &["applied."]);
     assert!(
@@ -279,8 +254,8 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
     );
     expect_higher_term(&mut second);
 
-    assert_eq!(restore(&["--term-floor=18446744073709551615"]).0, Some(2));
-    let (_, mut third) = restore(&["--term-floor=3000000000000000"]);
+    assert_eq!(restored(&["--term-floor=18446744073709551615"]).0, Some(2));
+    let (_, mut third) = restored(&["--term-floor=3000000000000000"]);
     assert!(expect_higher_term(&mut third) > Term(3_000_000_000_000_000));
     third.recover(1, &["--apply", "--force", "--term-floor=4000000000000000"]).expect(0, &[]);
     assert!(expect_higher_term(&mut third) > Term(4_000_000_000_000_000));
@@ -289,12 +264,11 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
 /// A member without a quorum may have the last copy. One without data has nothing to save.
 #[test]
 fn state_is_saved_without_a_quorum_but_never_empty() {
-    let (runtime, mut cluster) = (runtime(), Cluster::started(2));
-    let client = cluster.client();
-    runtime.block_on(write(&client, "key", 3));
-    runtime.block_on(cluster.until(&client, 1, |report| report.applied_index > LogIndex(3)));
+    let mut cluster = Cluster::started(2);
+    write(&cluster, "key", 3);
+    cluster.until_status(1, |report| report.applied_index > LogIndex(3));
     cluster.kill(2);
-    runtime.block_on(cluster.until(&client, 1, |report| report.leader.is_none()));
+    cluster.until_status(1, |report| report.leader.is_none());
     let save = |cluster: &Cluster, name| {
         let (file, endpoint) =
             (cluster.path(name), format!("--endpoints={}", cluster.ports(1).client));
@@ -304,7 +278,7 @@ fn state_is_saved_without_a_quorum_but_never_empty() {
     assert!(cluster.log(1).contains("may lack acknowledged writes"), "{}", cluster.log(1));
 
     cluster.wipe(1, true);
-    runtime.block_on(cluster.until(&client, 1, |_| true));
+    cluster.status(1);
     save(&cluster, "empty").expect(4, &["has no data of its cluster"]);
     assert!(!cluster.path("empty").exists());
 }

@@ -7,10 +7,9 @@ use bench_kit::Process;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::operations::until_pinned;
+use super::operations::pinned_leader;
 use super::poll::{ended, until_blocking};
 use super::program::Running;
-use crate::runtime::block_on;
 
 /// Waits until the last document has these nodes; `None` for one that does not respond.
 #[track_caller]
@@ -31,7 +30,7 @@ fn until_shown(watch: &Running, expected: &[Option<u64>]) {
 #[test]
 fn watch_follows_the_members_and_outlasts_the_cluster() {
     let mut cluster = Cluster::started(3);
-    block_on(async { until_pinned(&cluster.client()).await });
+    pinned_leader(&cluster);
     let path = cluster.path("client.toml");
     let all = std::fs::read_to_string(&path).unwrap();
     let (_, certificates) = all.split_once('\n').unwrap();

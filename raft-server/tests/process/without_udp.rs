@@ -56,9 +56,8 @@ fn cluster_uses_tcp_while_the_mtu_is_too_small() {
 fn tcp_ports_with_the_same_numbers_may_serve_http_and_etcd() {
     let mut cluster = Cluster::new(1);
     let ports = cluster.ports(1);
-    let text = cluster.config_text(1).replace(&ports.http.to_string(), &ports.peer.to_string());
-    let text = format!("listen_etcd = \"{}\"\n{text}", ports.client);
-    std::fs::write(cluster.config(1), text).unwrap();
+    cluster.reconfigure(1, &ports.http.to_string(), &ports.peer.to_string());
+    cluster.configure(1, &format!("listen_etcd = \"{}\"\n", ports.client));
     cluster.start(1);
     cluster.elected();
     cluster.succeed(&["put", "a", "1"]);

@@ -60,8 +60,7 @@ fn started(name: &str) -> (Nodes, u64) {
     cluster.list_members(node, &[node]);
     let mut nodes = Nodes::of(cluster, PLAIN);
     copy(&directory().join(name), &nodes.cluster.data_dir(node));
-    nodes.cluster.start(node);
-    nodes.wait_until_ready(node);
+    nodes.start(node);
     assert_responds_as_recorded(name, |path, request| nodes.post(node, path, request).1);
     (nodes, node)
 }

@@ -36,10 +36,9 @@ use raft_storage::{FileSnapshotStore, RocksLogStore, RocksOptions};
 use raft_testkit::{Cluster as SimCluster, any, timeout_now};
 
 use crate::process::cluster::Cluster;
-use crate::process::keys::{expect_written, put_of, write_keys};
+use crate::process::keys::put_of;
 use crate::process::operations::until_pinned;
 use crate::process::program::{finish, program};
-use crate::runtime::{block_on, runtime};
 
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
@@ -138,21 +137,15 @@ fn record_data_directories(directory: &Path) {
         cluster.configure(node, NOTHING_KEPT);
     }
     cluster.start(1);
-    let client = cluster.client();
-    let runtime = runtime();
-    runtime.block_on(async {
-        write_keys(&client, (0..KEYS).chain(0..2)).await;
-        client.compact_log(&cluster.endpoint(1)).await.unwrap();
-    });
+    cluster.write_keys((0..KEYS).chain(0..2));
+    cluster.call(async |client| client.compact_log(&cluster.endpoint(1)).await).unwrap();
     cluster.start_with(2, false);
     let learner = cluster.member(2);
     cluster.succeed(&["members", "add", &learner]);
     cluster.succeed(&["settings", "set", "limit_command_bytes=64KiB"]);
-    runtime.block_on(async {
-        until_pinned(&client).await;
-        write_keys(&client, [KEYS]).await;
-        cluster.settle(&client, [2]).await;
-    });
+    cluster.call(async |client| until_pinned(client).await);
+    cluster.write_keys([KEYS]);
+    cluster.until_settled([2]);
     cluster.stop();
     let mut expected = serde_json::Map::new();
     for (node, name) in NODES {
@@ -215,12 +208,9 @@ fn node_of_an_earlier_release_continues() {
         let mut cluster = Cluster::with_id(identity.cluster, 2);
         copy(&release.join("leader"), &cluster.data_dir(1));
         cluster.start(1);
-        let client = cluster.client();
-        block_on(async {
-            println!("{}", release.display());
-            expect_written(&client, 0..=KEYS).await;
-            client.put(put_of("key 0", "later")).await.unwrap();
-        });
+        println!("{}", release.display());
+        cluster.expect_written(0..=KEYS);
+        cluster.call(async |client| client.put(put_of("key 0", "later")).await).unwrap();
         cluster.stop();
     }
 }

@@ -22,7 +22,6 @@ use super::{KV, copy, root};
 use crate::etcd::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::{Cluster, identity_in};
 use crate::process::poll::until_blocking;
-use crate::runtime::block_on;
 
 const NAME: &str = "format-4";
 const COMPACT_REVISION: u64 = 3;
@@ -48,12 +47,11 @@ fn record_in(directory: &Path) {
     let cluster = Cluster::new(2);
     cluster.list_members(1, &[1]);
     let mut nodes = Nodes::of(cluster, PLAIN);
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    nodes.start(1);
     write(&nodes, "first", 1);
     nodes.ok(1, "kv/compaction", &json!({ "revision": COMPACT_REVISION, "physical": true }));
-    let (client, own) = (nodes.cluster.client(), nodes.cluster.ports(1).client);
-    block_on(async { client.compact_log(&own.to_string()).await.unwrap() });
+    let own = nodes.cluster.endpoint(1);
+    nodes.cluster.call(async |client| client.compact_log(&own).await).unwrap();
     nodes.cluster.start_with(2, false);
     nodes.cluster.succeed(&["members", "add", &nodes.cluster.member(2)]);
     nodes.wait_until_ready(2);
