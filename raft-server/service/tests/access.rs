@@ -9,10 +9,9 @@ use raft_server_protocol::commands::{
     Relation, Revision, SessionSerial, Txn, TxnOp,
 };
 use raft_server_protocol::wire::{
-    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody, WatchRequest,
+    Consistency, MemberChange, Refusal, RequestBody, ResponseBody, WatchRequest,
 };
 use raft_server_store::access::{Access, Role};
-use raft_storage::MemLogStore;
 
 use super::single::SingleNode;
 
@@ -27,7 +26,7 @@ fn role(client: &str, prefix: &str) -> Role {
 
 async fn node_with(roles: Vec<Role>) -> SingleNode {
     let access = Access::of_roles(roles);
-    SingleNode::with_log(MemLogStore::default(), |config| config.access = access).await
+    SingleNode::with(|config| config.access = access).await
 }
 
 /// The error arrives with the first response: the call is neither repeated nor sent to another node.
@@ -90,8 +89,7 @@ async fn client_that_may_only_read_makes_transactions_without_a_write() {
 }
 
 async fn respond_to(client: &mut RawClient, command: Command) -> ResponseBody {
-    client.send(&Request { id: 1, body: RequestBody::Command(command) }).await;
-    client.read::<Response>().await.body
+    client.call(1, RequestBody::Command(command)).await
 }
 
 /// A node returns the output of the last command of a session again, and the numbers of sessions are no

@@ -7,7 +7,6 @@ use raft_server_client::{Error, Retry};
 use raft_server_fixtures::raw_client::{HELLO, RawClient, frame};
 use raft_server_fixtures::setup::{Setup, within};
 use raft_server_protocol::wire::{CALL_MARK, Call, Extensions, Reply, ServerHello};
-use raft_storage::MemLogStore;
 use raft_transport_quic::CloseCode;
 
 use super::single::SingleNode;
@@ -26,7 +25,7 @@ async fn node_of_an_earlier_release_gets_no_call() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_that_is_too_long_or_malformed_closes_its_connection() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     within(node.client().leases()).await.unwrap();
     let cases = [(vec![0xff; 4], CloseCode::FrameTooLarge), (frame(&99_u8), CloseCode::Malformed)];
     for (bytes, code) in cases {

@@ -191,6 +191,12 @@ impl Cluster {
         config.retry = retry;
         Client::new(config).unwrap()
     }
+
+    /// A raw client after the hello exchange.
+    pub(crate) async fn raw_client(&self, node: NodeId) -> RawClient {
+        let member = &self.members[usize::try_from(node.get()).unwrap() - 1];
+        RawClient::open(member.api.address(), &self.issuer.client()).await.0
+    }
 }
 
 /// The incarnations are in it, so that no leader appends them.
@@ -231,6 +237,10 @@ async fn member(
 
 pub(crate) fn put(key: &str, value: &str) -> Put {
     Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: true }
+}
+
+fn delete(key: &'static str) -> DeleteRange {
+    DeleteRange { range: KeyRange::Key(key.into()), prev_kv: false }
 }
 
 /// The only endpoint of the client is a follower.
@@ -363,8 +373,7 @@ async fn closing_port_responds_to_requests_in_flight() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_redirect_clients_while_the_leader_is_short_of_space() {
     let cluster = Cluster::led().await;
-    let address = cluster.members[1].api.address();
-    let (mut client, _) = RawClient::open(address, &cluster.issuer.client()).await;
+    let mut client = cluster.raw_client(NodeId(2)).await;
     let body = RequestBody::Command(Command::without_session(Op::Put(put("a", "1"))));
     client.send(&Request { id: 1, body: body.clone() }).await;
     let response: Response = client.read().await;
@@ -375,9 +384,7 @@ async fn followers_redirect_clients_while_the_leader_is_short_of_space() {
     cluster.members[0].disk.set_free_bytes(0);
     let redirected = async {
         loop {
-            client.send(&Request { id: 2, body: body.clone() }).await;
-            let response: Response = client.read().await;
-            if let ResponseBody::Refused(refusal) = response.body {
+            if let ResponseBody::Refused(refusal) = client.call(2, body.clone()).await {
                 return refusal;
             }
         }
@@ -400,10 +407,6 @@ async fn new_client_follows_the_advice_of_a_refusal_on_a_full_disk() {
     assert!(matches!(refused, Error::NoSpace(_)), "{refused:?}");
     let advice = refused.to_string();
     assert!(advice.contains("delete keys, compact"), "{advice}");
-    let delete = |key: &'static str| DeleteRange {
-        range: KeyRange::Key(Bytes::from_static(key.as_bytes())),
-        prev_kv: false,
-    };
     let deleted = within(cluster.client(1).delete(delete("a"))).await.unwrap();
     assert_eq!(deleted.value.count, 1);
     within(cluster.client(1).compact(deleted.revision)).await.unwrap();
@@ -424,10 +427,6 @@ async fn commands_are_refused_by_the_free_space_of_the_leader() {
     let cluster = Cluster::led().await;
     let client = cluster.client(2);
     let [leader, follower, _] = &cluster.members[..] else { panic!("three members") };
-    let delete = |key: &str| DeleteRange {
-        range: KeyRange::Key(Bytes::copy_from_slice(key.as_bytes())),
-        prev_kv: false,
-    };
     for key in ["a", "b"] {
         within(client.put(put(key, "1"))).await.unwrap();
     }

@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_server_client::{Client, Retry};
-use raft_server_fixtures::raw_client::RawClient;
 use raft_server_fixtures::setup::within;
 use raft_server_node::NodeHandle;
-use raft_server_protocol::commands::{
-    Command, Op, Output, Revision, SessionLimit, SessionLimitChange,
-};
-use raft_server_protocol::wire::{MemberChange, Request, RequestBody, Response, ResponseBody};
+use raft_server_protocol::commands::{Command, Op, Revision, SessionLimit, SessionLimitChange};
+use raft_server_protocol::wire::{MemberChange, Request, RequestBody};
 
 use super::cluster::{Cluster, put};
 
@@ -66,14 +63,13 @@ async fn follower_passes_a_write_that_its_leader_never_received_to_the_next_one(
     let cluster = Cluster::led().await;
     within(cluster.client_with(3, Retry::WhenSafe).put(put("a", "1"))).await.unwrap();
     let follower = &cluster.members[2];
-    let (mut client, _) = RawClient::open(follower.api.address(), &cluster.issuer.client()).await;
+    let mut client = cluster.raw_client(NodeId(3)).await;
     cluster.hub.cut_one_way(NodeId(3), NodeId(1));
     let body = RequestBody::Command(Command::without_session(Op::Put(put("a", "2"))));
     client.send(&Request { id: 1, body }).await;
     within(async { while follower.node.status().await.queues.pending_proposals == 0 {} }).await;
     within(cluster.members[0].node.transfer_leadership(Some(NodeId(2)))).await.unwrap();
-    let Response { body, .. } = client.read().await;
-    assert!(matches!(body, ResponseBody::Output(Output { revision: Revision(2), .. })), "{body:?}");
+    assert_eq!(client.expect_output().await.revision, Revision(2));
 }
 
 /// A write without a session is one entry at the leader. A follower opens a session for its first one, and keeps

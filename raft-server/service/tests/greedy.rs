@@ -5,10 +5,7 @@ use std::net::Ipv4Addr;
 use futures_util::FutureExt;
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_server_fixtures::raw_client::{RawClient, put_request};
-use raft_server_fixtures::setup::{until_true, within};
-use raft_server_protocol::commands::Put;
-use raft_server_protocol::wire::{Response, ResponseBody};
-use raft_storage::MemLogStore;
+use raft_server_fixtures::setup::{put, until_true, within};
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
 
 use super::single::SingleNode;
@@ -23,10 +20,7 @@ async fn try_connect(node: &SingleNode) -> Result<Connection, ConnectionError> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_beyond_the_limit_are_refused_until_one_is_closed() {
     const CONNECTIONS: usize = 4;
-    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
-        config.connections_max = CONNECTIONS;
-    };
-    let node = SingleNode::with_log(MemLogStore::default(), limit).await;
+    let node = SingleNode::with(|config| config.connections_max = CONNECTIONS).await;
     let mut clients = Vec::new();
     for _ in 0..CONNECTIONS {
         clients.push(node.raw_client().await);
@@ -43,7 +37,7 @@ async fn connections_beyond_the_limit_are_refused_until_one_is_closed() {
 /// One stream for requests and one for pings: a client cannot make a node keep the state of more.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_opens_no_more_than_two_streams() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let mut requests = node.raw_client().await;
     let mut pings = RawClient::on(requests.connection.clone()).await;
     pings.ping(1).await;
@@ -57,10 +51,7 @@ async fn client_opens_no_more_than_two_streams() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_of_a_client_wait_until_there_is_space() {
     const VALUE_BYTES: usize = 600 << 10;
-    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
-        config.identity_request_bytes_max = 1 << 20;
-    };
-    let node = SingleNode::with_log(MemLogStore::default(), limit).await;
+    let node = SingleNode::with(|config| config.identity_request_bytes_max = 1 << 20).await;
     let monitor = node.api.monitor();
     let request = put_request(1, VALUE_BYTES);
     let (begin, end) = request.split_at(100 << 10);
@@ -72,8 +63,7 @@ async fn large_requests_of_a_client_wait_until_there_is_space() {
     node.raw_client().await.ping(2).await;
     let complete = async |client: &mut RawClient| {
         client.send_bytes(end).await;
-        let written: Response = client.read().await;
-        assert!(matches!(written.body, ResponseBody::Output(_)), "{written:?}");
+        client.expect_output().await;
     };
     tokio::join!(complete(&mut first), complete(&mut second));
     assert_eq!(monitor.status().request_waits, 1);
@@ -82,10 +72,7 @@ async fn large_requests_of_a_client_wait_until_there_is_space() {
 /// Each of these requests could reserve the whole budget for a minute.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_never_arrive_hold_up_no_large_one() {
-    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
-        config.identity_request_bytes_max = 1 << 20;
-    };
-    let node = SingleNode::with_log(MemLogStore::default(), limit).await;
+    let node = SingleNode::with(|config| config.identity_request_bytes_max = 1 << 20).await;
     let (request, mut stopped) = (put_request(1, 1_000_000), Vec::new());
     for _ in 0..3 {
         let mut client = node.raw_client().await;
@@ -94,23 +81,19 @@ async fn requests_that_never_arrive_hold_up_no_large_one() {
     }
     let mut other = node.raw_client().await;
     within(other.send_bytes(&request)).await;
-    let response: Response = other.read().await;
-    assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+    other.expect_output().await;
 }
 
 /// A node keeps what it has received of a request, and serves others meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incomplete_request_delays_no_other_client() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let request = put_request(1, 1 << 20);
     let (begin, end) = request.split_at(request.len() - 1);
     let (mut slow, mut other) = (node.raw_client().await, node.raw_client().await);
     slow.send_bytes(begin).await;
     other.ping(2).await;
-    within(node.client().put(Put { key: "a".into(), value: "1".into(), prev_kv: false }))
-        .await
-        .unwrap();
+    within(node.client().put(put("a"))).await.unwrap();
     slow.send_bytes(end).await;
-    let response: Response = slow.read().await;
-    assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+    slow.expect_output().await;
 }

@@ -10,7 +10,6 @@ use raft_server_client::{Client, ClientConfig};
 use raft_server_fixtures::raw_client::RawClient;
 use raft_server_fixtures::setup::within;
 use raft_server_fixtures::tls::Issuer;
-use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
 
 use super::cluster::{CONNECTIONS_MAX, Cluster};
@@ -109,8 +108,7 @@ async fn half_open_handshakes_do_not_count_as_connections() {
 /// Packets with forged source addresses cost a node little: it responds to further ones with a small packet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn addresses_are_confirmed_while_half_of_the_handshakes_are_in_progress() {
-    let node = SingleNode::with_log(MemLogStore::default(), |config| config.handshakes_max = 4);
-    let node = node.await;
+    let node = SingleNode::with(|config| config.handshakes_max = 4).await;
     let unauthenticated = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let mut stalled = Vec::new();
     for retries in [0, 0, 1, 1] {
@@ -124,7 +122,7 @@ async fn addresses_are_confirmed_while_half_of_the_handshakes_are_in_progress() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn half_open_handshakes_do_not_reduce_the_buffers_of_clients() {
     const LARGE_MAX: usize = 64;
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let address = node.api.address();
     let unauthenticated = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let stalled: Vec<_> =

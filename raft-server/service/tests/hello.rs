@@ -14,7 +14,6 @@ use raft_server_protocol::wire::{
     SUPPORTED_VERSIONS, ServerHello,
 };
 use raft_server_service::native_port::ClientApiConfig;
-use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, VersionRange};
 
@@ -158,7 +157,7 @@ async fn client_with_a_certificate_of_another_authority_fails_the_handshake() {
 async fn connection_ends_when_the_certificate_of_the_client_is_refused() {
     let (kept, tls) = std::sync::mpsc::channel();
     let keep = move |config: &mut ClientApiConfig| kept.send(config.tls.clone()).unwrap();
-    let node = SingleNode::with_log(MemLogStore::default(), keep).await;
+    let node = SingleNode::with(keep).await;
     let mut client = node.raw_client().await;
     client.ping(1).await;
     tls.try_recv().unwrap().renew(&Issuer::new().node(1)).unwrap();

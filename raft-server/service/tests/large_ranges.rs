@@ -9,8 +9,7 @@ use raft_server_protocol::commands::{
     Command, DeleteRange, KeyRange, Op, Outcome, Projection, QueryResult, QueryResultBody,
     RangeRequest, Revision, Rules, SessionId, SessionSerial, StoreRefusal, Txn, TxnOp,
 };
-use raft_server_protocol::wire::{Consistency, Request, RequestBody, Response, ResponseBody};
-use raft_storage::MemLogStore;
+use raft_server_protocol::wire::{Consistency, Request, RequestBody, ResponseBody};
 
 use super::cluster::Cluster;
 use super::single::SingleNode;
@@ -44,7 +43,7 @@ async fn entries(node: &SingleNode, client: &Client) -> u64 {
 /// No other command is applied while a node finds that one visits too many keys.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_that_is_too_large_is_refused_outside_the_log_and_succeeds_in_steps() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let client = node.client_with(|config| config.retry = Retry::WhenSafe);
     fill(&client).await;
     within(client.put(put("other"))).await.unwrap();
@@ -81,13 +80,11 @@ async fn follower_that_lags_keeps_a_large_deletion_out_of_the_log() {
     within(cluster.client(3).put(put("other"))).await.unwrap();
     cluster.hub.cut_one_way(NodeId(1), NodeId(3));
     fill(&cluster.client(1)).await;
-    let (mut raw, _) =
-        RawClient::open(cluster.members[2].api.address(), &cluster.issuer.client()).await;
+    let mut raw = cluster.raw_client(NodeId(3)).await;
     cluster.hub.heal_all();
     let command = Command::without_session(Op::DeleteRange(data()));
-    raw.send(&Request { id: 1, body: RequestBody::Command(command) }).await;
-    let response: Response = raw.read().await;
-    assert!(matches!(response.body, ResponseBody::Refused(_)), "{response:?}");
+    let body = raw.call(1, RequestBody::Command(command)).await;
+    assert!(matches!(body, ResponseBody::Refused(_)), "{body:?}");
 }
 
 /// Another client may compact the revision of the read at any time.
@@ -124,15 +121,13 @@ async fn long_read_begins_again_when_its_revision_is_compacted() {
 
 async fn apply(client: &mut RawClient, id: u64, command: Command) -> Outcome {
     client.send(&Request { id, body: RequestBody::Command(command) }).await;
-    let response: Response = client.read().await;
-    let ResponseBody::Output(output) = response.body else { panic!("{response:?}") };
-    output.outcome
+    client.expect_output().await.outcome
 }
 
 /// A client whose response was lost must not learn that its deletion was refused, if it took effect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_deletion_has_its_first_output_although_its_range_is_too_large_now() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let mut raw = node.raw_client().await;
     let opened = apply(&mut raw, 1, Command::without_session(Op::OpenSession)).await;
     let Outcome::SessionOpened { session } = opened else { panic!("{opened:?}") };

@@ -4,23 +4,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::{Incarnation, LogId, LogIndex, Membership, NodeId, Term};
-use raft_server_client::{Error, Retry};
-use raft_server_fixtures::fake_node::FakeConnection;
-use raft_server_fixtures::raw_client::RawClient;
+use raft_server_client::{Client, Error, Retry};
+use raft_server_fixtures::fake_node::{FakeConnection, FakeNode};
 use raft_server_fixtures::setup::{Setup, put, with_node, within};
 use raft_server_protocol::settings::{SettingChange, SettingValue};
 use raft_server_protocol::wire::{
-    MemberChange, MemberRole, Request, RequestBody, Response, ResponseBody, SnapshotRequest,
-    SnapshotResponse,
+    MemberChange, MemberRole, RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse,
 };
-use raft_storage::MemLogStore;
 
 use super::cluster::Cluster;
 use super::single::SingleNode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn captured_state_is_read_in_parts() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let client = node.client();
     for key in ["a", "b", "c"] {
         let large =
@@ -62,7 +59,7 @@ async fn captured_state_is_read_in_parts() {
 /// A captured state keeps the database open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn store_is_closed_after_a_backup_that_is_not_read_to_its_end() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     let client = node.client();
     within(client.put(put("a"))).await.unwrap();
     let download = within(client.save_snapshot(&node.api.address().to_string())).await.unwrap();
@@ -75,21 +72,11 @@ async fn captured_state_with_a_wrong_checksum_is_an_error() {
     let part = b"part".as_slice();
     for (checksum, is_right) in [(crc32c::crc32c(part), true), (1, false)] {
         let Setup { node, client } = Setup::new(Retry::WhenSafe);
-        let download = async {
-            let mut download = client.save_snapshot(&node.address()).await?;
-            while download.next().await?.is_some() {}
-            Ok::<u64, Error>(download.offset())
-        };
         let responses = async {
             let mut connection = node.accept().await;
-            let last = LogId::new(Term(1), LogIndex(1));
-            let membership = (LogIndex(0), Membership::of_voters([NodeId(1)]));
             let read = |offset| SnapshotRequest::Read { id: 9, offset };
             for (expected, response) in [
-                (
-                    SnapshotRequest::Begin,
-                    SnapshotResponse::Begun { id: 9, last, membership, size_estimate: None },
-                ),
+                (SnapshotRequest::Begin, begun(9)),
                 (read(0), SnapshotResponse::Part(part.into())),
                 (read(4), SnapshotResponse::End { checksum }),
             ] {
@@ -97,13 +84,26 @@ async fn captured_state_with_a_wrong_checksum_is_an_error() {
             }
             connection
         };
-        let (downloaded, _connection) = with_node(download, responses).await;
+        let (downloaded, _connection) = with_node(download(&client, &node), responses).await;
         if is_right {
             assert_eq!(downloaded.unwrap(), 4);
         } else {
             assert!(matches!(downloaded, Err(Error::Protocol(_))), "{downloaded:?}");
         }
     }
+}
+
+/// Reads the state of a node to its end, and returns its size.
+async fn download(client: &Client, node: &FakeNode) -> Result<u64, Error> {
+    let mut download = client.save_snapshot(&node.address()).await?;
+    while download.next().await?.is_some() {}
+    Ok(download.offset())
+}
+
+fn begun(id: u64) -> SnapshotResponse {
+    let last = LogId::new(Term(1), LogIndex(1));
+    let membership = (LogIndex(0), Membership::of_voters([NodeId(1)]));
+    SnapshotResponse::Begun { id, last, membership, size_estimate: None }
 }
 
 /// Responds to the next request, which has to be this one.
@@ -122,18 +122,10 @@ async fn respond(
 async fn captured_state_is_read_on_after_the_loss_of_the_connection() {
     let Setup { node, client } = Setup::new(Retry::WhenSafe);
     let part = b"part".as_slice();
-    let download = async {
-        let mut download = client.save_snapshot(&node.address()).await?;
-        while download.next().await?.is_some() {}
-        Ok::<u64, Error>(download.offset())
-    };
     let responses = async {
         let mut connection = node.accept().await;
-        let (id, last) = (9, LogId::new(Term(1), LogIndex(1)));
-        let membership = (LogIndex(0), Membership::of_voters([NodeId(1)]));
-        let begun = SnapshotResponse::Begun { id, last, membership, size_estimate: None };
-        respond(&mut connection, SnapshotRequest::Begin, begun).await;
-        let read = |offset| SnapshotRequest::Read { id, offset };
+        respond(&mut connection, SnapshotRequest::Begin, begun(9)).await;
+        let read = |offset| SnapshotRequest::Read { id: 9, offset };
         respond(&mut connection, read(0), SnapshotResponse::Part(part.into())).await;
         let lost = connection.request().await;
         assert_eq!(lost.body, RequestBody::Snapshot(read(4)));
@@ -143,33 +135,27 @@ async fn captured_state_is_read_on_after_the_loss_of_the_connection() {
         respond(&mut connection, read(4), end).await;
         connection
     };
-    let (downloaded, _connection) = with_node(download, responses).await;
+    let (downloaded, _connection) = with_node(download(&client, &node), responses).await;
     assert_eq!(downloaded.unwrap(), 4);
 }
 
 /// Its response may have been lost with a connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_part_of_a_captured_state_is_sent_again() {
-    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let node = SingleNode::start().await;
     within(node.client().put(put("a"))).await.unwrap();
-    let request = async |client: &mut RawClient, request| {
-        client.send(&Request { id: 1, body: RequestBody::Snapshot(request) }).await;
-        let response: Response = client.read().await;
-        let ResponseBody::Snapshot(response) = response.body else { panic!("{response:?}") };
-        response
-    };
     let mut client = node.raw_client().await;
-    let begun = request(&mut client, SnapshotRequest::Begin).await;
+    let begun = client.snapshot(SnapshotRequest::Begin).await;
     let SnapshotResponse::Begun { id, .. } = begun else { panic!("{begun:?}") };
     let read = |offset| SnapshotRequest::Read { id, offset };
-    let first = request(&mut client, read(0)).await;
+    let first = client.snapshot(read(0)).await;
     let SnapshotResponse::Part(part) = &first else { panic!("{first:?}") };
 
     let mut client = node.raw_client().await;
-    assert_eq!(request(&mut client, read(0)).await, first);
-    let end = request(&mut client, read(part.len() as u64)).await;
+    assert_eq!(client.snapshot(read(0)).await, first);
+    let end = client.snapshot(read(part.len() as u64)).await;
     assert_eq!(end, SnapshotResponse::End { checksum: crc32c::crc32c(part) });
-    assert_eq!(request(&mut client, read(part.len() as u64)).await, end);
+    assert_eq!(client.snapshot(read(part.len() as u64)).await, end);
 }
 
 #[tokio::test]
@@ -177,10 +163,8 @@ async fn compaction_of_the_log_returns_its_first_index() {
     let Setup { node, client } = Setup::new(Retry::WhenSafe);
     let responses = async {
         let mut connection = node.accept().await;
-        let request = connection.request().await;
-        assert_eq!(request.body, RequestBody::Snapshot(SnapshotRequest::CompactLog));
         let compacted = SnapshotResponse::Compacted { first_index: LogIndex(7) };
-        connection.respond(request.id, ResponseBody::Snapshot(compacted)).await;
+        respond(&mut connection, SnapshotRequest::CompactLog, compacted).await;
         connection
     };
     let (first, _connection) = with_node(client.compact_log(&node.address()), responses).await;

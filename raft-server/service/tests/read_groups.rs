@@ -28,11 +28,6 @@ fn key(key: &str) -> KeyRange {
     KeyRange::Key(key.to_owned().into())
 }
 
-async fn connect(cluster: &Cluster, node: NodeId) -> RawClient {
-    let member = &cluster.members[usize::try_from(node.get()).unwrap() - 1];
-    RawClient::open(member.api.address(), &cluster.issuer.client()).await.0
-}
-
 /// Sends reads with the ids from `first` on, and a ping, all in one write.
 async fn send(client: &mut RawClient, first: u64, ranges: impl IntoIterator<Item = KeyRange>) {
     let read = |(id, range)| {
@@ -72,7 +67,7 @@ fn values(response: &ResponseBody) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_lags_serves_each_read_with_the_acknowledged_writes() {
     let cluster = Cluster::led().await;
-    let (writer, mut reader) = (cluster.client(1), connect(&cluster, FOLLOWER).await);
+    let (writer, mut reader) = (cluster.client(1), cluster.raw_client(FOLLOWER).await);
     within(writer.put(put("a", "0"))).await.unwrap();
     cluster.members[2].node.wait_for_leader(WAIT_MAX).await.unwrap();
     cluster.hub.cut_one_way(LEADER, FOLLOWER);
@@ -90,7 +85,7 @@ async fn follower_that_lags_serves_each_read_with_the_acknowledged_writes() {
 async fn reads_wait_as_one_request_of_the_node_and_an_invalid_one_does_not_wait() {
     let cluster = Cluster::led().await;
     within(cluster.client(1).put(put("a", "1"))).await.unwrap();
-    let (node, mut reader) = (&cluster.members[0].node, connect(&cluster, LEADER).await);
+    let (node, mut reader) = (&cluster.members[0].node, cluster.raw_client(LEADER).await);
     cluster.hub.isolate(LEADER);
     send_waiting(&mut reader, 0, vec![key("a"); 10]).await;
     send_waiting(&mut reader, 10, vec![key("a"); 10]).await;
@@ -123,7 +118,7 @@ async fn rights_are_those_after_the_barrier() {
     change(Change::AddUser(UserAddRequest { name: name.clone(), options, ..Default::default() }))
         .await;
     change(Change::GrantRole(UserGrantRoleRequest { user: name.clone(), role: name })).await;
-    let mut reader = connect(&cluster, FOLLOWER).await;
+    let mut reader = cluster.raw_client(FOLLOWER).await;
     cluster.hub.cut_one_way(LEADER, FOLLOWER);
     change(Change::SetEnabled(true)).await;
     cluster.hub.heal_all();
@@ -141,7 +136,7 @@ async fn each_slow_read_is_reported_also_if_its_client_leaves() {
         Cluster::led_with(move |api| api.services.reporter = Some(reporter.clone())).await;
     within(cluster.client(1).put(put("a", "1"))).await.unwrap();
     for leaves in [false, true] {
-        let mut reader = connect(&cluster, LEADER).await;
+        let mut reader = cluster.raw_client(LEADER).await;
         cluster.hub.isolate(LEADER);
         send_waiting(&mut reader, 0, vec![key("b"), key("c")]).await;
         let (waiting, mut keys) = (std::time::SystemTime::now(), Vec::new());

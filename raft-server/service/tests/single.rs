@@ -36,6 +36,17 @@ pub(crate) struct SingleNode {
 }
 
 impl SingleNode {
+    pub(crate) async fn start() -> Self {
+        Self::with(|_| {}).await
+    }
+
+    /// Starts the node with other settings of its client port.
+    pub(crate) async fn with(
+        configure: impl FnOnce(&mut ClientApiConfig) + Send + 'static,
+    ) -> Self {
+        Self::with_log(MemLogStore::default(), configure).await
+    }
+
     /// Starts the node with this log. Its clients read what it applies.
     pub(crate) async fn with_log(
         log: impl LogStore + 'static,

@@ -9,8 +9,7 @@ use raft_core::ports::{LogReader, LogStore, Recovered, StoreError};
 use raft_core::{LogId, Persist};
 use raft_server_client::Retry;
 use raft_server_fixtures::raw_client::{RawClient, frame, put_request};
-use raft_server_fixtures::setup::{WAIT_MAX, within};
-use raft_server_protocol::commands::Put;
+use raft_server_fixtures::setup::{WAIT_MAX, put, within};
 use raft_server_protocol::wire::{Request, RequestBody, Response, ResponseBody, ServerHello};
 use raft_storage::MemLogStore;
 
@@ -81,10 +80,6 @@ async fn node_on_stalling_disk() -> (SingleNode, ResumeOnDrop) {
     (node, ResumeOnDrop(disk))
 }
 
-fn put(key: u64) -> Put {
-    Put { key: key.to_string().into(), value: "v".into(), prev_kv: false }
-}
-
 /// While the most requests of a connection wait for the disk, the node reads no further requests.
 /// Pings must not wait for that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -150,8 +145,7 @@ async fn closing_port_waits_for_requests_in_flight() {
     let mut shutdown = pin!(node.api.shutdown(WAIT_MAX));
     assert!(shutdown.as_mut().now_or_never().is_none(), "a request is in flight");
     disk.0.resume();
-    let response: Response = client.read().await;
-    assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+    client.expect_output().await;
     within(shutdown).await;
 }
 
@@ -165,12 +159,12 @@ async fn client_waits_for_a_disk_that_stalls_for_longer_than_the_silence_timeout
         config.silence_timeout = SILENCE_TIMEOUT;
         config.retry = Retry::WhenSafe;
     });
-    within(client.put(put(0))).await.unwrap();
+    within(client.put(put("0"))).await.unwrap();
     disk.0.stall();
     let mut puts = tokio::task::JoinSet::new();
     for key in 1..=u64::from(IN_FLIGHT_MAX) {
         let client = client.clone();
-        puts.spawn(async move { client.put(put(key)).await });
+        puts.spawn(async move { client.put(put(&key.to_string())).await });
     }
     let stalled = tokio::time::timeout(6 * SILENCE_TIMEOUT, puts.join_next()).await;
     assert!(stalled.is_err(), "a write ended while the disk stalled: {stalled:?}");
