@@ -6,7 +6,7 @@ use raft_core::NodeId;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::settings::{SettingChange, SettingValue};
 
-use super::coordination::{Cluster, put, with_cluster};
+use super::cluster::{Cluster, put, with_cluster};
 use super::virtual_time::pass;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ fn next_leader_compacts_in_time_and_keeps_the_period() {
         let value = Some(SettingValue::Duration(10 * SECOND));
         let change = SettingChange { name: "auto_compaction_period".to_owned(), value };
         client.change_settings(vec![change], None).await.unwrap();
-        let (mut revisions, first) = (Vec::new(), cluster.nodes.leader().unwrap().1);
+        let (mut revisions, first) = (Vec::new(), cluster.leader());
         let other = cluster.follower();
         for second in 0..16_usize {
             revisions.push(client.put(put("a", "")).await.unwrap().revision);

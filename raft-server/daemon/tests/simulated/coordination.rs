@@ -5,76 +5,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{NodeId, Prng};
-use raft_server_client::{Client, Error, Lock, Loss, Retry, Watch};
-use raft_server_protocol::commands::{DeleteRange, KeyRange, Put, Revision, StoreRefusal, Txn};
+use raft_server_client::{Client, Error, Lock, Loss, Watch};
+use raft_server_protocol::commands::{DeleteRange, KeyRange, Revision, StoreRefusal, Txn};
 use raft_server_protocol::wire::{Event, EventKind, LeaseId, MemberChange, WatchRequest};
-use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use raft_testkit::node_swarm::Conditions;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::cluster::{put, with_cluster};
 use super::faults::{Fault, Faults};
-use super::nodes::{Certificates, Nodes, client_ip, node_ip};
-use super::run::client;
-use super::virtual_time::{in_virtual_time, pass};
+use super::nodes::{client_ip, node_ip};
+use super::situations::run_seeds;
+use super::virtual_time::pass;
 
 const SECOND: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(4);
-
-pub(super) struct Cluster {
-    pub(super) shared: Arc<Shared>,
-    pub(super) network: LossyUdp,
-    pub(super) certificates: Certificates,
-    pub(super) nodes: Arc<Nodes>,
-}
-
-impl Cluster {
-    /// A client that connects to a node first.
-    pub(super) fn client(&self, number: u8, node: NodeId) -> Client {
-        self.client_with(number, node, Retry::ExactlyOnce)
-    }
-
-    pub(super) fn client_with(&self, number: u8, node: NodeId, retry: Retry) -> Client {
-        client(&self.network, &self.certificates, &[node], number, retry)
-    }
-
-    pub(super) fn follower(&self) -> NodeId {
-        NodeId(self.nodes.leader().unwrap().1.get() % 3 + 1)
-    }
-
-    fn cut_off_client(&self, number: u8) {
-        for node in self.nodes.ids() {
-            self.network.cut(client_ip(number), node_ip(node));
-        }
-    }
-}
-
-/// Runs a test with three nodes whose store is upgraded, and a client.
-pub(super) fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
-    with_quota(seed, None, test);
-}
-
-pub(super) fn with_quota(seed: u64, bytes: Option<u64>, test: impl AsyncFnOnce(&Cluster, Client)) {
-    let stores = tempfile::tempdir().unwrap();
-    in_virtual_time(seed, async {
-        let (shared, certificates) = (Arc::new(Shared::new(seed)), Certificates::new());
-        let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
-        let mut nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
-        nodes.services.quota_bytes = bytes;
-        let nodes = Arc::new(nodes);
-        for node in nodes.ids() {
-            nodes.start(node).await;
-        }
-        let cluster = Cluster { shared, network, certificates, nodes };
-        let client = cluster.client(9, NodeId(1));
-        client.leases().await.unwrap();
-        timeout(600 * SECOND, test(&cluster, client)).await.expect("the test ends");
-        assert_eq!(cluster.shared.violation(), None);
-    });
-}
-
-pub(super) fn put(key: &str, value: &str) -> Put {
-    Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: false }
-}
 
 fn prefix(prefix: &'static str) -> WatchRequest {
     WatchRequest::new(KeyRange::Prefix(prefix.into()))
@@ -236,7 +181,7 @@ fn keys_of_a_lease_exist_for_as_long_as_it_is_kept_alive() {
         client.put_with_lease(put("a", "1"), lease.id).await.unwrap();
         let keep_alive = client.keep_alive(lease);
         pass(2 * TTL).await;
-        cluster.nodes.crash(cluster.nodes.leader().unwrap().1);
+        cluster.nodes.crash(cluster.leader());
         pass(2 * TTL).await;
         assert!(keep_alive.is_held() && exists().await);
         assert_eq!(client.leases().await.unwrap(), [lease.id]);
@@ -266,7 +211,9 @@ fn holder_that_is_cut_off_loses_its_lock_before_the_next_one_gets_it() {
         let second = tokio::spawn(async move { (other.lock(b"job", TTL).await, Instant::now()) });
         pass(3 * TTL).await;
         assert!(first.is_held() && !second.is_finished());
-        cluster.cut_off_client(1);
+        for node in cluster.nodes.ids() {
+            cluster.network.cut(client_ip(1), node_ip(node));
+        }
         assert!(matches!(first.lost().await, Loss::NotRenewed { .. }));
         let lost_at = Instant::now();
         assert!(!first.is_held());
@@ -332,9 +279,7 @@ async fn contend(client: Client, last: Arc<Mutex<Holders>>) {
 
 #[test]
 fn under_random_faults_no_event_is_lost_or_repeated_and_no_two_hold_a_lock() {
-    let seeds = std::env::var("CLIENT_SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
-        eprintln!("seed {seed}");
+    run_seeds(3, &[], |seed, _| {
         with_cluster(seed, async |cluster, client| {
             let from = Some(client.put(put("a/first", "")).await.unwrap().revision);
             let request = WatchRequest { from, ..prefix("a/") };
@@ -345,8 +290,7 @@ fn under_random_faults_no_event_is_lost_or_repeated_and_no_two_hold_a_lock() {
                 watchers.push(tokio::spawn(up_to_last(watch)));
                 contenders.spawn(contend(client, Arc::clone(&last)));
             }
-            let Cluster { shared, network, nodes, .. } = cluster;
-            let faults = Faults::new(Arc::clone(shared), network.clone(), Arc::clone(nodes));
+            let faults = Faults::new(cluster);
             let plan = Fault::plan(&mut Prng::new(seed));
             let faults = tokio::spawn(async move { faults.cause(plan).await });
             let mut written = Vec::new();
@@ -354,7 +298,7 @@ fn under_random_faults_no_event_is_lost_or_repeated_and_no_two_hold_a_lock() {
                 written.extend(client.put(put("a/key", "")).await.map(|it| it.revision));
                 pass(SECOND / 10).await;
             }
-            network.set_conditions(Conditions::GOOD);
+            cluster.network.set_conditions(Conditions::GOOD);
             pass(10 * SECOND).await;
             client.put(put("a/last", "")).await.unwrap();
 
@@ -367,5 +311,5 @@ fn under_random_faults_no_event_is_lost_or_repeated_and_no_two_hold_a_lock() {
             assert!(contenders.try_join_next().is_none(), "a contender has failed");
             assert!(last.lock().unwrap().0.len() > 2, "the lock was hardly taken");
         });
-    }
+    });
 }

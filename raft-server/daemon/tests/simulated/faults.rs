@@ -9,6 +9,7 @@ use raft_core::{NodeId, Prng};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 
+use super::cluster::Cluster;
 use super::nodes::{NODES, Nodes, client_ip, node_ip};
 use super::virtual_time::pass;
 
@@ -90,8 +91,8 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) const fn new(shared: Arc<Shared>, network: LossyUdp, nodes: Arc<Nodes>) -> Self {
-        Self { shared, network, nodes }
+    pub(super) fn new(Cluster { shared, network, nodes, .. }: &Cluster) -> Self {
+        Self { shared: Arc::clone(shared), network: network.clone(), nodes: Arc::clone(nodes) }
     }
 
     /// Returns when every fault has ended.

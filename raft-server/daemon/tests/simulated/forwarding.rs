@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_server_protocol::commands::{DeleteRange, KeyRange};
 
-use super::coordination::{put, with_cluster};
+use super::cluster::{put, with_cluster};
 use super::nodes::node_ip;
 use super::virtual_time::pass;
 
@@ -13,7 +13,7 @@ use super::virtual_time::pass;
 fn client_is_redirected_after_the_opening_of_its_session_was_lost() {
     with_cluster(0, async |cluster, _| {
         let follower = cluster.follower();
-        let [from, to] = [follower, cluster.nodes.leader().unwrap().1].map(node_ip);
+        let [from, to] = [follower, cluster.leader()].map(node_ip);
         let client = cluster.client(1, follower);
         client.get("a".into()).await.unwrap();
         cluster.nodes.fill_disks();
@@ -33,7 +33,7 @@ fn request_ends_when_its_port_is_dropped() {
     with_cluster(0, async |cluster, _| {
         let follower = cluster.follower();
         let client = cluster.client(1, follower);
-        cluster.network.cut(node_ip(follower), node_ip(cluster.nodes.leader().unwrap().1));
+        cluster.network.cut(node_ip(follower), node_ip(cluster.leader()));
         let restart = async {
             pass(Duration::from_millis(50)).await;
             cluster.nodes.crash(follower);

@@ -1,41 +1,36 @@
 //! What the gate refuses before it reaches the log, and rights that change while a call waits.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use raft_core::NodeId;
-use raft_server_fixtures::etcd_requests::{range, txn};
+use raft_server_fixtures::etcd_requests::{put, range, txn};
 use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    AlarmRequest, AlarmType, Empty, LeaseGrantRequest, LeaseRequest, MemberAddRequest, NameRequest,
-    Permission, PutRequest, RangeRequest, RoleGrantPermissionRequest, UserAddOptions,
-    UserAddRequest, UserGrantRoleRequest, UserRevokeRoleRequest, permission,
+    AlarmRequest, AlarmType, Empty, LeaseGrantRequest, LeaseRequest, MemberAddRequest, Permission,
+    PutRequest, RangeRequest, UserRevokeRoleRequest, permission,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error};
-use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 
-use super::coordination::{self, with_cluster};
-use super::identities::user;
-use super::nodes::{Certificates, NODES, Nodes, client_ip, node_ip, peer_address};
-use super::virtual_time::{in_virtual_time, pass};
-use super::waiting::{at, at_leader, put_many};
+use super::cluster::{self, with_cluster, with_nodes};
+use super::identities::{TESTER, enabling_rights, grant_role, user};
+use super::nodes::{Nodes, client_ip, node_ip, peer_address};
+use super::virtual_time::pass;
+use super::waiting::put_many;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// The name in the certificate of the native client.
-const TESTER: &str = "tester";
 
 #[test]
 fn write_against_an_alarm_takes_no_place_in_the_log() {
     with_cluster(0, async |cluster, _| {
-        let leader = at_leader(cluster).await;
+        let leader = cluster.at_leader().await;
         alarm(&leader, AlarmAction::Activate).await;
         let before = last_index(&leader).await;
-        assert_eq!(leader.put(&user("root"), put("a", 0)).await.unwrap_err(), Error::NO_SPACE);
+        assert_eq!(leader.put(&user("root"), put("a", "")).await.unwrap_err(), Error::NO_SPACE);
         assert_eq!(last_index(&leader).await, before);
     });
 }
@@ -43,16 +38,15 @@ fn write_against_an_alarm_takes_no_place_in_the_log() {
 #[test]
 fn alarm_that_is_disarmed_stops_no_write_at_a_member_that_lags() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
-        let (member, client) = (at(cluster, follower).await, cluster.client(1, follower));
-        client.put(coordination::put("a", "")).await.unwrap();
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
+        let (member, client) = (cluster.at(follower).await, cluster.client(1, follower));
+        client.put(cluster::put("a", "")).await.unwrap();
         alarm(&member, AlarmAction::Activate).await;
         pass(SECOND).await;
         cluster.nodes.slow_down_apply(follower, SECOND / 2);
         alarm(&leader, AlarmAction::Deactivate).await;
         let root = user("root");
-        let puts =
-            tokio::join!(member.put(&root, put("a", 0)), client.put(coordination::put("a", "")));
+        let puts = tokio::join!(member.put(&root, put("a", "")), client.put(cluster::put("a", "")));
         assert!(matches!(puts, (Ok(_), Ok(_))), "{puts:?}");
     });
 }
@@ -60,10 +54,10 @@ fn alarm_that_is_disarmed_stops_no_write_at_a_member_that_lags() {
 #[test]
 fn transaction_that_is_too_much_work_takes_no_place_in_the_log() {
     with_cluster(0, async |cluster, _| {
-        let leader = at_leader(cluster).await;
+        let leader = cluster.at_leader().await;
         put_many(&leader, 80).await;
         let count = Request::RequestRange(RangeRequest { count_only: true, ..range("k", "l") });
-        let ops = std::iter::repeat_n(count, 127).chain([Request::RequestPut(put("a", 0))]);
+        let ops = std::iter::repeat_n(count, 127).chain([Request::RequestPut(put("a", ""))]);
         let before = last_index(&leader).await;
         let refused = leader.txn(&user("root"), txn(ops)).await.unwrap_err();
         assert_eq!((refused.code(), last_index(&leader).await), (Code::ResourceExhausted, before));
@@ -73,9 +67,9 @@ fn transaction_that_is_too_much_work_takes_no_place_in_the_log() {
 #[test]
 fn read_that_has_waited_until_after_a_revocation_is_refused_at_both_ports() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
         let (client, tester) = (cluster.client(1, follower), user(TESTER));
-        cluster.network.cut(client_ip(1), node_ip(cluster.nodes.leader().unwrap().1));
+        cluster.network.cut(client_ip(1), node_ip(cluster.leader()));
         enable_rights(&leader).await;
         client.get("own".into()).await.unwrap();
         let request = RangeRequest { serializable: true, ..range("own", "owo") };
@@ -97,13 +91,13 @@ fn read_that_has_waited_until_after_a_revocation_is_refused_at_both_ports() {
 #[test]
 fn lease_with_the_keys_of_others_is_not_renewed_at_a_member_that_lacks_them() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
         enable_rights(&leader).await;
-        let member = at(cluster, follower).await;
+        let member = cluster.at(follower).await;
         member.range(&user(TESTER), range("own", "")).await.unwrap();
         cluster.nodes.slow_down_apply(follower, SECOND / 20);
         leader.lease_grant(&user("root"), LeaseGrantRequest { ttl: 60, id: 1 }).await.unwrap();
-        leader.put(&user("root"), put("foreign", 1)).await.unwrap();
+        leader.put(&user("root"), PutRequest { lease: 1, ..put("foreign", "") }).await.unwrap();
         let requests = stream::iter([Ok(LeaseRequest { id: 1 })]);
         let renewed = pin!(member.lease_keep_alive(user(TESTER), requests)).next().await;
         assert_eq!(renewed, Some(Err(Error::PERMISSION_DENIED)));
@@ -113,9 +107,9 @@ fn lease_with_the_keys_of_others_is_not_renewed_at_a_member_that_lacks_them() {
 #[test]
 fn lease_of_a_user_is_renewed_in_time_at_a_member_that_lags() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
         enable_rights(&leader).await;
-        let member = at(cluster, follower).await;
+        let member = cluster.at(follower).await;
         member.range(&user(TESTER), range("own", "")).await.unwrap();
         cluster.nodes.slow_down_apply(follower, 10 * SECOND);
         leader.lease_grant(&user(TESTER), LeaseGrantRequest { ttl: 3, id: 1 }).await.unwrap();
@@ -128,12 +122,12 @@ fn lease_of_a_user_is_renewed_in_time_at_a_member_that_lags() {
 #[test]
 fn member_that_is_cut_off_does_not_report_an_alarm_that_may_be_disarmed() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
-        let member = at(cluster, follower).await;
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
+        let member = cluster.at(follower).await;
         alarm(&member, AlarmAction::Activate).await;
-        isolate(&cluster.network, follower);
+        cluster.nodes.isolate(follower);
         alarm(&leader, AlarmAction::Deactivate).await;
-        let refused = member.put(&user("root"), put("a", 0)).await.unwrap_err();
+        let refused = member.put(&user("root"), put("a", "")).await.unwrap_err();
         assert_eq!(refused.code(), Code::Unavailable, "{refused}");
     });
 }
@@ -141,35 +135,29 @@ fn member_that_is_cut_off_does_not_report_an_alarm_that_may_be_disarmed() {
 #[test]
 fn new_right_holds_at_the_native_port_of_a_member_that_lags() {
     with_cluster(0, async |cluster, _| {
-        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (leader, follower) = (cluster.at_leader().await, cluster.follower());
         let client = cluster.client(1, follower);
-        cluster.network.cut(client_ip(1), node_ip(cluster.nodes.leader().unwrap().1));
+        cluster.network.cut(client_ip(1), node_ip(cluster.leader()));
         enable_rights(&leader).await;
-        client.put(coordination::put("own", "")).await.unwrap();
+        client.put(cluster::put("own", "")).await.unwrap();
         cluster.nodes.slow_down_apply(follower, SECOND / 2);
-        let grant = UserGrantRoleRequest { user: TESTER.into(), role: "root".into() };
-        leader.change_auth(&user("root"), Change::GrantRole(grant)).await.unwrap();
-        client.put(coordination::put("foreign", "")).await.unwrap();
+        leader.change_auth(&user("root"), grant_role(TESTER, "root")).await.unwrap();
+        client.put(cluster::put("foreign", "")).await.unwrap();
     });
 }
 
 /// The member has applied the secret, and not yet the entry that enables authentication.
 #[test]
 fn new_member_serves_no_earlier_state_while_it_catches_up() {
-    let (certificates, stores) = (Certificates::new(), tempfile::tempdir().unwrap());
-    in_virtual_time(0, async {
-        let shared = Arc::new(Shared::new(0));
-        let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
-        let mut nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
-        let (new, root) = (NodeId(3), user("root"));
-        nodes.join_slowly(new);
-        nodes.start(NodeId(1)).await;
-        nodes.start(NodeId(2)).await;
+    let new = NodeId(3);
+    let configure = |nodes: &mut Nodes| nodes.join_slowly(new);
+    with_nodes(0, configure, async |cluster| {
+        let (nodes, root) = (&cluster.nodes, user("root"));
         pass(5 * SECOND).await;
-        let leader = nodes.call(nodes.leader().unwrap().1, async |it| it).await.unwrap();
-        let secret = leader.put(&root, put("secret", 0)).await.unwrap().header.unwrap().revision;
+        let leader = cluster.at_leader().await;
+        let secret = leader.put(&root, put("secret", "")).await.unwrap().header.unwrap().revision;
         for _ in 0..100 {
-            leader.put(&root, put("filler", 0)).await.unwrap();
+            leader.put(&root, put("filler", "")).await.unwrap();
         }
         enable_rights(&leader).await;
         let peer_ur_ls = vec![format!("https://{}", peer_address(new))];
@@ -179,7 +167,7 @@ fn new_member_serves_no_earlier_state_while_it_catches_up() {
         while nodes.reader(new).unwrap().revision().field() < secret {
             pass(SECOND / 1000).await;
         }
-        isolate(&network, new);
+        nodes.isolate(new);
         for start in ["first", "second"] {
             pass(10 * SECOND).await;
             assert!(!nodes.reader(new).unwrap().tables(|it| it.users.is_enabled));
@@ -192,32 +180,14 @@ fn new_member_serves_no_earlier_state_while_it_catches_up() {
             pass(SECOND / 10).await;
             nodes.start(new).await;
         }
-        assert_eq!(shared.violation(), None);
     });
-}
-
-fn isolate(network: &LossyUdp, node: NodeId) {
-    for other in (1..=NODES).map(NodeId).filter(|&other| other != node) {
-        network.cut(node_ip(node), node_ip(other));
-        network.cut(node_ip(other), node_ip(node));
-    }
 }
 
 /// The tester may read and write the keys that begin with `own`.
 async fn enable_rights(services: &Services) {
-    let mut changes = Vec::new();
-    for name in ["root", TESTER].map(str::to_owned) {
-        let options = Some(UserAddOptions { no_password: true });
-        changes.extend([
-            Change::AddUser(UserAddRequest { name: name.clone(), options, ..Default::default() }),
-            Change::AddRole(NameRequest { name: name.clone() }),
-            Change::GrantRole(UserGrantRoleRequest { user: name.clone(), role: name }),
-        ]);
-    }
     let perm_type = permission::Type::Readwrite.into();
-    let perm = Some(Permission { perm_type, key: "own".into(), range_end: "owo".into() });
-    let grant = Change::GrantPermission(RoleGrantPermissionRequest { name: TESTER.into(), perm });
-    for change in changes.into_iter().chain([grant, Change::SetEnabled(true)]) {
+    let own = Permission { perm_type, key: "own".into(), range_end: "owo".into() };
+    for change in enabling_rights([own]) {
         services.change_auth(&user("root"), change).await.unwrap();
     }
 }
@@ -231,8 +201,4 @@ async fn alarm(services: &Services, action: AlarmAction) {
 async fn last_index(services: &Services) -> u64 {
     pass(SECOND).await;
     services.status(&user("root"), Empty {}).await.unwrap().raft_index
-}
-
-fn put(key: &'static str, lease: i64) -> PutRequest {
-    PutRequest { key: key.into(), lease, ..Default::default() }
 }

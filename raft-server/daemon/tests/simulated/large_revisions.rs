@@ -12,7 +12,7 @@ use raft_server_store::access::Access;
 use raft_server_store::etcd_types::etcd::WatchCreateRequest;
 use tokio::time::timeout;
 
-use super::coordination::{put, with_cluster};
+use super::cluster::{put, with_cluster};
 use super::nodes::client_ip;
 
 const KEYS: usize = 18;
@@ -37,7 +37,7 @@ fn only_three_streams_of_an_identity_hold_a_large_revision() {
         };
         let small = WatchCreateRequest { key: "small".into(), ..Default::default() };
         let requests = [create, small].map(|it| Ok(creation(it)));
-        let services = cluster.nodes.call(NodeId(1), async |services| services).await.unwrap();
+        let services = cluster.at(NodeId(1)).await;
         let open = |client| {
             let grants = Access::default().grants_without_certificate();
             let caller = Caller::new(grants, client_ip(client), true);

@@ -5,18 +5,17 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use raft_core::NodeId;
 use raft_server_client::Retry;
+use raft_server_fixtures::etcd_requests;
 use raft_server_fixtures::raw_client::put_request;
 use raft_server_protocol::commands::Put;
-use raft_server_protocol::wire::{Response, ResponseBody};
-use raft_server_store::etcd_types::etcd::PutRequest;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::coordination::{Cluster, put, with_cluster};
+use super::cluster::{Cluster, put, with_cluster};
 use super::identities::caller;
 use super::slow_clients::connect;
 use super::virtual_time::pass;
-use super::waiting::{at, while_slow};
+use super::waiting::while_slow;
 
 /// Sends large writes to a node and then a small one. Returns how many of them were applied before it.
 ///
@@ -28,7 +27,7 @@ async fn large_writes_before_a_small_one(
     bytes: usize,
 ) -> u64 {
     let [of_large, of_small] =
-        [1, 2].map(|number| cluster.client_with(number, node, Retry::WhenSafe));
+        [1, 2].map(|number| cluster.client_with(number, &[node], Retry::WhenSafe));
     of_large.get("a".into()).await.unwrap();
     let before = of_small.put(put("small", "1")).await.unwrap().revision;
     let mut writes = JoinSet::new();
@@ -49,7 +48,7 @@ async fn large_writes_before_a_small_one(
 #[test]
 fn small_write_passes_large_ones_that_wait() {
     with_cluster(0, async |cluster, _| {
-        let leader = cluster.nodes.leader().unwrap().1;
+        let leader = cluster.leader();
         assert_eq!(large_writes_before_a_small_one(cluster, leader, 6, 1 << 20).await, 1);
     });
 }
@@ -71,12 +70,8 @@ fn burst_of_large_writes_waits_while_the_node_applies_others() {
         with_cluster(0, async |cluster, _| {
             let (term, leader) = cluster.nodes.leader().unwrap();
             let node = if is_at_leader { leader } else { cluster.follower() };
-            let (services, caller) = (at(cluster, node).await, caller());
-            let put = |bytes| PutRequest {
-                key: "a".into(),
-                value: vec![7; bytes].into(),
-                ..Default::default()
-            };
+            let (services, caller) = (cluster.at(node).await, caller());
+            let put = |bytes| etcd_requests::put("a", vec![7_u8; bytes]);
             services.put(&caller, put(0)).await.unwrap();
             let puts = try_join_all((0..12).map(|_| services.put(&caller, put(1_000_000))));
             while_slow(cluster, node, puts).await.unwrap();
@@ -90,14 +85,13 @@ fn burst_of_large_writes_waits_while_the_node_applies_others() {
 fn burst_at_the_native_port_gets_no_refusal() {
     with_cluster(0, async |cluster, client| {
         client.put(put("small", "1")).await.unwrap();
-        let mut client = connect(&cluster.network, &cluster.certificates).await;
+        let mut client = connect(cluster).await;
         let burst = async {
             for id in 1..=12 {
                 client.send_bytes(&put_request(id, 1_000_000)).await;
             }
             for _ in 1..=12 {
-                let response: Response = client.read().await;
-                assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+                client.expect_output().await;
             }
         };
         while_slow(cluster, NodeId(1), burst).await;
@@ -108,11 +102,10 @@ fn burst_at_the_native_port_gets_no_refusal() {
 fn burst_fails_in_time_without_a_quorum() {
     with_cluster(0, async |cluster, _| {
         let (member, caller) = (cluster.follower(), caller());
-        let services = at(cluster, member).await;
+        let services = cluster.at(member).await;
         let others = cluster.nodes.ids().into_iter().filter(|it| *it != member);
         others.for_each(|node| assert!(cluster.nodes.crash(node)));
-        let put =
-            PutRequest { key: "a".into(), value: vec![7; 1 << 20].into(), ..Default::default() };
+        let put = etcd_requests::put("a", vec![7_u8; 1 << 20]);
         let puts = join_all((0..200).map(|_| services.put(&caller, put.clone())));
         let ended = timeout(Duration::from_secs(30), puts).await.expect("they end together");
         assert!(ended.iter().all(Result::is_err));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_core::NodeId;
 use raft_server_protocol::commands::Put;
 
-use super::coordination::{put, with_cluster};
+use super::cluster::{put, with_cluster};
 use super::nodes::{client_ip, node_ip};
 use super::virtual_time::pass;
 

@@ -7,14 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
+use raft_server_fixtures::etcd_requests::put;
 use raft_server_protocol::wire::MemberChange;
 use raft_server_service::service::Services;
-use raft_server_store::etcd_types::etcd::{
-    MemberAddRequest, MemberListRequest, MemberRequest, PutRequest,
-};
+use raft_server_store::etcd_types::etcd::{MemberAddRequest, MemberListRequest, MemberRequest};
 use tokio::time::timeout;
 
-use super::coordination::{Cluster, with_cluster};
+use super::cluster::{Cluster, with_cluster};
 use super::identities::caller;
 use super::nodes::{NODES, client_address, peer_address};
 use super::situations::{Situations, run_seeds};
@@ -186,7 +185,7 @@ impl Run<'_> {
     async fn members_after_a_write(&self) -> Members {
         let nodes = &self.cluster.nodes;
         let write_and_list = async |it: Services| {
-            it.put(&caller(), PutRequest { key: "a".into(), ..Default::default() }).await?;
+            it.put(&caller(), put("a", "")).await?;
             it.member_list(&caller(), MemberListRequest { linearizable: true }).await
         };
         loop {

@@ -33,6 +33,7 @@ mod applied_log;
 mod auto_compaction;
 mod both_ports;
 mod callers;
+mod cluster;
 mod coordination;
 mod coverage;
 mod effects;

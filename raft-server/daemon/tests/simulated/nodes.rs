@@ -55,7 +55,7 @@ pub(super) struct Nodes {
     settings: Settings,
     pub(super) services: ServiceOptions,
     places: BTreeMap<NodeId, Place>,
-    founders: Vec<NodeId>,
+    pub(super) founders: Vec<NodeId>,
     log: Arc<AppliedLog>,
     /// Of all disks. They have space until the first sample.
     space: Arc<SpaceMonitor>,
@@ -97,6 +97,12 @@ pub(super) fn client_address(node: NodeId) -> SocketAddr {
 
 pub(super) fn peer_address(node: NodeId) -> SocketAddr {
     SocketAddr::new(node_ip(node), PEER_PORT)
+}
+
+/// The links between a node and its peers, in both directions.
+fn links(node: NodeId) -> impl Iterator<Item = (IpAddr, IpAddr)> {
+    let peers = (1..=NODES).map(NodeId).filter(move |&peer| peer != node).map(node_ip);
+    peers.flat_map(move |peer| [(node_ip(node), peer), (peer, node_ip(node))])
 }
 
 const fn identity(node: NodeId) -> Identity {
@@ -250,6 +256,16 @@ impl Nodes {
         place.crashes.fetch_add(1, Ordering::Relaxed);
         drop(process);
         true
+    }
+
+    /// Cuts all links between a node and its peers.
+    pub(super) fn isolate(&self, node: NodeId) {
+        links(node).for_each(|(from, to)| self.network.cut(from, to));
+    }
+
+    /// Ends [`Nodes::isolate`].
+    pub(super) fn reconnect(&self, node: NodeId) {
+        links(node).for_each(|(from, to)| self.network.heal(from, to));
     }
 
     /// How often the process of a node was killed.

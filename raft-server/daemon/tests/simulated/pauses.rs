@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::{NodeId, Prng};
-use raft_server_client::{Error, Retry};
+use raft_server_client::{Client, Error, Retry};
+use raft_server_fixtures::etcd_requests;
 use raft_server_fixtures::fake_node::{FakeNode, put_output};
 use raft_server_fixtures::setup::{client, put, range, range_result};
 use raft_server_fixtures::tls::Issuer;
 use raft_server_protocol::commands::Revision;
-use raft_server_protocol::wire::{Refusal, RequestBody};
-use raft_server_store::etcd_types::etcd::PutRequest;
+use raft_server_protocol::wire::{Refusal, RequestBody, ServerHello};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::coordination::with_cluster;
+use super::cluster::with_cluster;
 use super::identities::caller;
 use super::nodes::{client_address, client_ip, node_ip};
 use super::virtual_time::{in_virtual_time, pass};
@@ -25,26 +25,46 @@ use super::virtual_time::{in_virtual_time, pass};
 const IN_FLIGHT_MAX_OF_MANY: u32 = 32;
 const CLIENTS: u8 = 10;
 
+/// Fake nodes and real clients on a good network.
+struct Fakes {
+    network: LossyUdp,
+    issuer: Issuer,
+}
+
+impl Fakes {
+    fn new() -> Self {
+        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
+        Self { network, issuer: Issuer::new() }
+    }
+
+    fn node(&self, id: u64) -> FakeNode {
+        let address = client_address(NodeId(id));
+        FakeNode::at(&self.network.at(address.ip()), address, &self.issuer, id)
+    }
+
+    fn client(&self, number: u8, node: &FakeNode) -> Client {
+        client(&self.issuer, &[node], Retry::WhenSafe, |config| {
+            config.network = self.network.at(client_ip(number));
+        })
+    }
+}
+
+fn hello_of_many(node: &FakeNode) -> ServerHello {
+    ServerHello { in_flight_max: IN_FLIGHT_MAX_OF_MANY, ..node.hello() }
+}
+
 /// Otherwise thousands of handshakes follow a short pause, and take a node longer than the pause.
 #[test]
 fn clients_of_a_node_that_pauses_for_a_second_keep_their_connections_and_lose_no_request() {
     in_virtual_time(0, async {
-        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
-        let issuer = Issuer::new();
-        let node = |id| {
-            let address = client_address(NodeId(id));
-            FakeNode::at(&network.at(address.ip()), address, &issuer, id)
-        };
-        let (paused, other) = (node(1), node(2));
-        let mut hello = paused.hello();
-        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+        let fakes = Fakes::new();
+        let (paused, other) = (fakes.node(1), fakes.node(2));
+        let mut hello = hello_of_many(&paused);
         hello.members = vec![(NodeId(1), paused.address()), (NodeId(2), other.address())];
 
         let (mut calls, mut waiting) = (JoinSet::new(), Vec::new());
         for number in 0..CLIENTS {
-            let client = client(&issuer, &[&paused], Retry::WhenSafe, |config| {
-                config.network = network.at(client_ip(number));
-            });
+            let client = fakes.client(number, &paused);
             calls.spawn(async move {
                 if number % 2 == 0 {
                     range(&client).await
@@ -76,19 +96,11 @@ fn clients_of_a_node_that_pauses_for_a_second_keep_their_connections_and_lose_no
 #[test]
 fn request_to_a_silent_node_goes_to_another_one_as_soon_as_that_is_connected() {
     in_virtual_time(0, async {
-        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
-        let issuer = Issuer::new();
-        let node = |id| {
-            let address = client_address(NodeId(id));
-            FakeNode::at(&network.at(address.ip()), address, &issuer, id)
-        };
-        let (silent, other) = (node(1), node(2));
-        let mut hello = silent.hello();
-        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+        let fakes = Fakes::new();
+        let (silent, other) = (fakes.node(1), fakes.node(2));
+        let mut hello = hello_of_many(&silent);
         hello.members = vec![(NodeId(1), silent.address()), (NodeId(2), other.address())];
-        let client = client(&issuer, &[&silent], Retry::WhenSafe, |config| {
-            config.network = network.at(client_ip(1));
-        });
+        let client = fakes.client(1, &silent);
         let (reader, address) = (client.clone(), other.address());
         let reading = tokio::spawn(async move { range(&reader).await });
         let mut connection = silent.accept_with(hello).await;
@@ -109,17 +121,12 @@ fn request_to_a_silent_node_goes_to_another_one_as_soon_as_that_is_connected() {
 #[test]
 fn requests_continue_as_soon_as_one_of_them_has_connected() {
     in_virtual_time(0, async {
-        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
-        let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
-        let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);
-        let client = client(&issuer, &[&node], Retry::WhenSafe, |config| {
-            config.network = network.at(client_ip(1));
-        });
+        let fakes = Fakes::new();
+        let node = fakes.node(1);
+        let client = fakes.client(1, &node);
         let serving = tokio::spawn(async move {
             for requests in [1, 20] {
-                let mut hello = node.hello();
-                hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
-                let mut connection = node.accept_with(hello).await;
+                let mut connection = node.accept_with(hello_of_many(&node)).await;
                 for _ in 0..requests {
                     let request = connection.request().await;
                     connection.respond(request.id, range_result(1)).await;
@@ -151,7 +158,7 @@ fn cluster_that_pauses_keeps_its_leader_and_loses_no_write() {
             let (nodes, mut prng) = (&cluster.nodes, Prng::new(seed));
             let (leader, mut writers) = (nodes.leader(), JoinSet::new());
             for (number, node) in (1..).zip(nodes.ids()) {
-                let client = cluster.client_with(number, node, Retry::WhenSafe);
+                let client = cluster.client_with(number, &[node], Retry::WhenSafe);
                 writers.spawn(async move {
                     loop {
                         client.put(put("a")).await?;
@@ -181,7 +188,7 @@ fn leader_that_pauses_for_a_second_loses_no_write() {
             let until = Instant::now() + Duration::from_secs(4);
             let mut writers = JoinSet::new();
             for (number, node) in (1..).zip(cluster.nodes.ids().into_iter().chain([leader; 3])) {
-                let client = cluster.client_with(number, node, Retry::WhenSafe);
+                let client = cluster.client_with(number, &[node], Retry::WhenSafe);
                 writers.spawn(async move {
                     let mut writes = 0;
                     while Instant::now() < until {
@@ -217,8 +224,7 @@ fn writes_of_etcds_api_at_a_follower_outlast_a_pause_of_the_leader() {
             let (nodes, follower) = (&cluster.nodes, cluster.follower());
             let caller = caller();
             let write = async |value: u8| {
-                let put =
-                    PutRequest { key: "a".into(), value: vec![value].into(), ..Default::default() };
+                let put = etcd_requests::put("a", vec![value]);
                 let written =
                     nodes.call(follower, async |services| services.put(&caller, put).await);
                 written.await.unwrap().unwrap_or_else(|it| panic!("seed {seed}: {it}"));
@@ -256,10 +262,7 @@ fn nodes_that_pause_all_the_time_replace_a_leader_that_is_cut_off() {
     with_cluster(0, async |cluster, _| {
         let nodes = &cluster.nodes;
         let (term, leader) = nodes.leader().unwrap();
-        for other in nodes.ids() {
-            cluster.network.cut(node_ip(leader), node_ip(other));
-            cluster.network.cut(node_ip(other), node_ip(leader));
-        }
+        nodes.isolate(leader);
         for _ in 0..20 {
             let time = Duration::from_millis(210);
             join_all(nodes.ids().into_iter().map(|node| nodes.pause(node, time))).await;
@@ -273,16 +276,11 @@ fn nodes_that_pause_all_the_time_replace_a_leader_that_is_cut_off() {
 #[test]
 fn node_with_many_clients_gets_no_ping_for_a_response_that_takes_half_the_silence_timeout() {
     in_virtual_time(0, async {
-        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
-        let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
-        let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);
-        let client = client(&issuer, &[&node], Retry::WhenSafe, |config| {
-            config.network = network.at(client_ip(1));
-        });
+        let fakes = Fakes::new();
+        let node = fakes.node(1);
+        let client = fakes.client(1, &node);
         tokio::spawn(async move { range(&client).await });
-        let mut hello = node.hello();
-        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
-        let mut connection = node.accept_with(hello).await;
+        let mut connection = node.accept_with(hello_of_many(&node)).await;
         connection.request().await;
         for (millis, has_pings) in [(170, false), (60, true)] {
             pass(Duration::from_millis(millis)).await;

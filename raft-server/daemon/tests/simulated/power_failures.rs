@@ -9,20 +9,18 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use raft_core::{NodeId, Prng};
 use raft_server_client::{self as native, Client};
-use raft_server_fixtures::etcd_requests::creation;
+use raft_server_fixtures::etcd_requests::{creation, put};
 use raft_server_protocol::commands::{self, KeyRange};
 use raft_server_protocol::wire::{self, Consistency};
 use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::{
-    NameRequest, Permission, PutRequest, RangeRequest, RoleGrantPermissionRequest,
-    RoleRevokePermissionRequest, UserAddOptions, UserAddRequest, UserGrantRoleRequest,
-    WatchCreateRequest, WatchResponse,
+    Permission, RangeRequest, RoleRevokePermissionRequest, WatchCreateRequest, WatchResponse,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error};
 
-use super::coordination::{Cluster, with_cluster};
-use super::identities::user;
+use super::cluster::{Cluster, with_cluster};
+use super::identities::{TESTER, enabling_rights, grant_permission, user};
 use super::nodes::{Nodes, client_ip, node_ip};
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;
@@ -33,8 +31,6 @@ const ROUNDS: u64 = 4;
 const SECRETS: [&str; 2] = ["secret/1", "secret/2"];
 /// The key that the reader may always read.
 const WRITTEN: &str = "written";
-/// A user and its role. It is the name in the certificate of the native clients.
-const READER: &str = "tester";
 const PAUSE: Duration = Duration::from_millis(10);
 const WAYS: [Way; 4] = [Way::EtcdRead, Way::EtcdWatch, Way::NativeRead, Way::NativeWatch];
 const SITUATIONS: [&str; 11] = [
@@ -88,7 +84,9 @@ fn rights_and_reads_never_go_back_and_a_watch_from_now_gets_nothing_old() {
         with_cluster(seed, async |cluster, _| {
             let (nodes, prng) = (&cluster.nodes, &mut Prng::new(seed));
             let mut granted = BTreeSet::from([WRITTEN, SECRETS[0]]);
-            enable_rights(nodes, &granted).await;
+            for step in enabling_rights(granted.iter().copied().map(reading)) {
+                change(nodes, step).await;
+            }
             for _ in 0..ROUNDS {
                 let before = write_and_change_rights(cluster, prng, &mut granted, situations).await;
                 let all = prng.one_in(2);
@@ -111,7 +109,8 @@ async fn write_and_change_rights(
     let mut toggle = async || {
         let is_revoked = granted.remove(key);
         granted.extend((!is_revoked).then_some(key));
-        change(nodes, if is_revoked { revoke(key) } else { grant(key) }).await;
+        let toggled = if is_revoked { revoke(key) } else { grant_permission(TESTER, reading(key)) };
+        change(nodes, toggled).await;
         situations.count(if is_revoked { "revocation" } else { "grant" });
     };
     // A change of rights writes the store to its files, so only later writes are lost.
@@ -247,7 +246,7 @@ impl<'a> Reader<'a> {
     ) -> Option<(Answer, BoxStream<'static, Result<WatchResponse, Error>>)> {
         let request = creation(WatchCreateRequest { key: key.into(), ..Default::default() });
         let watch =
-            async |it: Services| it.watch(user(READER), stream::iter([Ok(request)])).boxed();
+            async |it: Services| it.watch(user(TESTER), stream::iter([Ok(request)])).boxed();
         let mut responses = self.nodes.call(self.node, watch).await.unwrap();
         let answer = match responses.next().await.unwrap() {
             Ok(it) if !it.canceled => Answer::Served(it.header.unwrap().revision),
@@ -263,7 +262,7 @@ impl<'a> Reader<'a> {
 /// `None` if the node is unavailable.
 async fn etcd_read(nodes: &Nodes, node: NodeId, key: &'static str) -> Option<Answer> {
     let range = RangeRequest { key: key.into(), serializable: true, ..Default::default() };
-    match nodes.call(node, async |it| it.range(&user(READER), range).await).await.unwrap() {
+    match nodes.call(node, async |it| it.range(&user(TESTER), range).await).await.unwrap() {
         Ok((response, _)) => Some(Answer::Served(response.header.unwrap().revision)),
         Err(error) if error == Error::PERMISSION_DENIED => Some(Answer::Denied),
         Err(error) if error.code() == Code::Unavailable => None,
@@ -281,28 +280,12 @@ fn native_answer(revision: Result<i64, native::Error>) -> Option<Answer> {
     }
 }
 
-async fn enable_rights(nodes: &Nodes, granted: &BTreeSet<&'static str>) {
-    for name in ["root", READER].map(str::to_owned) {
-        let options = Some(UserAddOptions { no_password: true });
-        let user = UserAddRequest { name: name.clone(), options, ..Default::default() };
-        change(nodes, Change::AddUser(user)).await;
-        change(nodes, Change::AddRole(NameRequest { name: name.clone() })).await;
-        change(nodes, Change::GrantRole(UserGrantRoleRequest { user: name.clone(), role: name }))
-            .await;
-    }
-    for key in granted {
-        change(nodes, grant(key)).await;
-    }
-    change(nodes, Change::SetEnabled(true)).await;
-}
-
-fn grant(key: &'static str) -> Change {
-    let perm = Some(Permission { key: key.into(), ..Default::default() });
-    Change::GrantPermission(RoleGrantPermissionRequest { name: READER.into(), perm })
+fn reading(key: &'static str) -> Permission {
+    Permission { key: key.into(), ..Default::default() }
 }
 
 fn revoke(key: &'static str) -> Change {
-    let (role, key) = (READER.into(), key.into());
+    let (role, key) = (TESTER.into(), key.into());
     Change::RevokePermission(RoleRevokePermissionRequest { role, key, ..Default::default() })
 }
 
@@ -313,9 +296,9 @@ async fn change(nodes: &Nodes, change: Change) {
 
 /// Returns the revision of a put, once there is a quorum.
 async fn write(nodes: &Nodes) -> i64 {
-    let put = PutRequest { key: WRITTEN.into(), ..Default::default() };
     for node in nodes.ids().into_iter().cycle() {
-        let written = nodes.call(node, async |it| it.put(&user("root"), put.clone()).await).await;
+        let written =
+            nodes.call(node, async |it| it.put(&user("root"), put(WRITTEN, "")).await).await;
         if let Some(Ok(written)) = written {
             return written.header.unwrap().revision;
         }

@@ -7,7 +7,7 @@ use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{Put, Revision};
 use raft_server_store::etcd_types::etcd::AlarmType;
 
-use super::coordination::{Cluster, put, with_quota};
+use super::cluster::{Cluster, put, with_quota};
 use super::virtual_time::pass;
 
 const QUOTA_BYTES: usize = 8 << 20;
@@ -23,7 +23,7 @@ async fn fill(
     for number in 0..3 * QUOTA_BYTES / VALUE_BYTES {
         let value = vec![7; VALUE_BYTES].into();
         let Ok(written) = client.put(Put { value, ..put(&key(number), "") }).await else {
-            let reader = cluster.nodes.reader(cluster.nodes.leader().unwrap().1).unwrap();
+            let reader = cluster.nodes.reader(cluster.leader()).unwrap();
             assert!(reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)));
             return number * VALUE_BYTES;
         };
@@ -52,7 +52,7 @@ fn compacted_versions_that_a_reader_holds_may_exceed_the_quota_by_half() {
 #[test]
 fn follower_raises_the_alarm_soon_after_it_has_twice_the_quota() {
     with_quota(0, Some(QUOTA_BYTES as u64), async |cluster, client| {
-        let leader = cluster.nodes.leader().unwrap().1;
+        let leader = cluster.leader();
         let follower = cluster.nodes.ids().into_iter().find(|&node| node != leader).unwrap();
         let _hold = cluster.nodes.reader(follower).unwrap().hold(Revision::ZERO).unwrap();
         let bytes = fill(cluster, &client, |_| "a".to_owned(), Duration::from_millis(250)).await;

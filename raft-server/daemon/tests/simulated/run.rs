@@ -3,21 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{NodeId, Prng};
-use raft_server_client::{Client, ClientConfig, Error, Retry};
+use raft_core::Prng;
+use raft_server_client::{Client, Error, Retry};
 use raft_server_protocol::commands::{DeleteRange, KeyRange};
 use raft_testkit::history::History;
-use raft_testkit::node_swarm::{Conditions, LossyUdp, NodeStatistics, Shared};
+use raft_testkit::node_swarm::{Conditions, NodeStatistics, Shared};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::callers::{Caller, Run};
+use super::cluster::Cluster;
 use super::coverage::{Counts, Coverage};
 use super::effects::{Effects, Observations};
 use super::faults::{Fault, Faults, join};
-use super::nodes::{Certificates, Nodes, client_address, client_ip};
+use super::nodes::Nodes;
 use super::processes::Case;
 use super::virtual_time::in_virtual_time;
 use super::{services, space};
@@ -97,29 +98,26 @@ async fn run_in(
     stores: &TempDir,
     coverage: &mut Counts,
 ) {
-    let certificates = Certificates::new();
-    let network = LossyUdp::new(Arc::clone(shared), Conditions::random(prng));
-    let mut nodes = Nodes::new(shared, &network, &certificates, stores, prng.one_in(2));
-    // Captured states are written to the disk of this machine, which takes real time.
-    if prng.one_in(5) {
-        nodes.keep_small_logs();
-    }
-    space::configure(&mut nodes.services, seed);
-    let nodes = Arc::new(nodes);
-    for node in nodes.ids() {
-        nodes.start(node).await;
-    }
+    let (conditions, forwards) = (Conditions::random(prng), prng.one_in(2));
+    let configure = |nodes: &mut Nodes| {
+        // Captured states are written to the disk of this machine, which takes real time.
+        if prng.one_in(5) {
+            nodes.keep_small_logs();
+        }
+        space::configure(&mut nodes.services, seed);
+    };
+    let cluster = Cluster::start(shared, stores, conditions, forwards, configure).await;
+    let Cluster { network, nodes, .. } = &cluster;
 
     let run = Arc::new(Run {
         shared: Arc::clone(shared),
         history: History::default(),
         observations: Observations::default(),
         coverage: Coverage::default(),
-        nodes: Arc::clone(&nodes),
+        nodes: Arc::clone(nodes),
     });
-    let client = |(number, retry)| client(&network, &certificates, &nodes.ids(), number, retry);
-    let clients: Vec<Client> = (1..).zip(CLIENTS).map(client).collect();
-    let clients: Vec<_> = clients.into_iter().zip(CLIENTS).collect();
+    let client = |(number, retry)| (cluster.client_with(number, &nodes.ids(), retry), retry);
+    let clients: Vec<_> = (1..).zip(CLIENTS).map(client).collect();
     let mut callers = JoinSet::new();
     let of_callers = (0..CALLERS_OF_A_CLIENT).flat_map(|_| clients.iter().cloned());
     for (number, client) in (1..).zip(of_callers) {
@@ -128,8 +126,7 @@ async fn run_in(
     }
     let (client, prng) = (clients[0].clone(), Prng::new(prng.next_u64()));
     callers.spawn(Caller::new(Arc::clone(&run), client, 0, prng).run_any());
-    let faults = Faults::new(Arc::clone(shared), network.clone(), Arc::clone(&nodes));
-    faults.cause(plan).await;
+    Faults::new(&cluster).cause(plan).await;
 
     shared.end_faults();
     network.set_conditions(Conditions::GOOD);
@@ -152,9 +149,9 @@ async fn run_in(
         shared.violate("histories are linearizable", &contradiction);
     }
     drop(clients);
-    space::require_freed(shared, &nodes);
+    space::require_freed(shared, nodes);
     nodes.fill_disks();
-    let new = self::client(&network, &certificates, &nodes.ids(), 4, Retry::ExactlyOnce);
+    let new = cluster.client_with(4, &nodes.ids(), Retry::ExactlyOnce);
     if let Err(error) = free_space(&new).await {
         shared.violate("clients free space on full disks", &error.to_string());
     }
@@ -168,19 +165,4 @@ async fn free_space(client: &Client) -> Result<(), Error> {
         client.compact(deleted.revision).await?;
     }
     Ok(())
-}
-
-/// A client that knows the addresses of some nodes.
-pub(super) fn client(
-    network: &LossyUdp,
-    certificates: &Certificates,
-    nodes: &[NodeId],
-    number: u8,
-    retry: Retry,
-) -> Client {
-    let endpoints = nodes.iter().map(|&node| client_address(node).to_string()).collect();
-    let mut config = ClientConfig::new(endpoints, certificates.client.clone());
-    config.network = network.at(client_ip(number));
-    config.retry = retry;
-    Client::new(config).unwrap()
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::NodeId;
 use raft_server_fixtures::background::wait_until;
+use raft_server_fixtures::etcd_requests::put;
 use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest, Revision};
 use raft_server_protocol::settings::Retention;
 use raft_server_service::service::{Caller, ServiceOptions, Services};
@@ -89,12 +90,12 @@ impl<'a> Churn<'a> {
             7 => self.catch_up().await,
             _ => return None,
         };
-        self.put("quiet".to_owned(), 1, 0).await;
+        self.put("quiet", 1, 0).await;
         let last = self.nodes.ids().into_iter().filter_map(|it| self.nodes.reader(it));
         let last = last.map(|reader| reader.revision()).max();
         // It lasts until the oldest readers began after the work.
         while self.readers.values().any(|readers| Some(readers[0].0) < last) {
-            self.put("quiet".to_owned(), 1, 0).await;
+            self.put("quiet", 1, 0).await;
             self.pause().await;
         }
         require_freed(self.shared, self.nodes);
@@ -107,7 +108,7 @@ impl<'a> Churn<'a> {
             let request = LeaseGrantRequest { ttl: 600, id };
             self.at_leader(async |it| it.lease_grant(self.caller, request).await).await;
             for (key, bytes) in [1, MIB / 8, MIB / 8, MIB / 4, MIB / 2].into_iter().enumerate() {
-                self.put(format!("job/{id}/{key}"), bytes, id).await;
+                self.put(&format!("job/{id}/{key}"), bytes, id).await;
             }
             self.pause().await;
         }
@@ -122,7 +123,7 @@ impl<'a> Churn<'a> {
     async fn overwrite(&mut self) -> &'static str {
         for number in 0..OVERWRITTEN_BYTES / MIB {
             for bytes in [MIB / 2, 1 << self.shared.below(16), MIB / 2] {
-                self.put(format!("hot/{}", self.shared.below(2)), bytes, 0).await;
+                self.put(&format!("hot/{}", self.shared.below(2)), bytes, 0).await;
             }
             if number == 2 {
                 self.restart().await;
@@ -138,8 +139,8 @@ impl<'a> Churn<'a> {
         let node = self.nodes.ids().into_iter().find(|it| *it != leader).unwrap();
         self.nodes.crash(node);
         for _ in 0..2 * QUOTA_BYTES / (2 * MIB as u64) {
-            self.put("hot".to_owned(), MIB, 0).await;
-            self.put("hot".to_owned(), MIB, 0).await;
+            self.put("hot", MIB, 0).await;
+            self.put("hot", MIB, 0).await;
             self.pause().await;
             self.await_sweeps();
         }
@@ -154,13 +155,8 @@ impl<'a> Churn<'a> {
         "space of a member that catches up"
     }
 
-    async fn put(&self, key: String, bytes: usize, lease: i64) {
-        let put = PutRequest {
-            key: key.into(),
-            value: vec![1; bytes].into(),
-            lease,
-            ..Default::default()
-        };
+    async fn put(&self, key: &str, bytes: usize, lease: i64) {
+        let put = PutRequest { lease, ..put(key, vec![1_u8; bytes]) };
         self.at_leader(async |it| it.put(self.caller, put).await).await;
     }
 

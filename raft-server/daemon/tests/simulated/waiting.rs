@@ -6,18 +6,16 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use raft_core::NodeId;
-use raft_server_fixtures::etcd_requests::{range, txn};
+use raft_server_fixtures::etcd_requests::{put, range, txn};
 use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    LeaseGrantRequest, LeaseRequest, LockRequest, PutRequest, RangeRequest, TxnRequest,
-    UnlockRequest,
+    LeaseGrantRequest, LeaseRequest, LockRequest, RangeRequest, TxnRequest, UnlockRequest,
 };
 use tokio::time::timeout;
 
-use super::coordination::{Cluster, with_cluster};
+use super::cluster::{Cluster, with_cluster};
 use super::identities::caller;
-use super::nodes::node_ip;
 use super::virtual_time::pass;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -28,7 +26,7 @@ const LONG: u32 = 170;
 fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
     with_cluster(0, async |cluster, _| {
         let (follower, caller) = (cluster.follower(), &caller());
-        let (leader, member) = (at_leader(cluster).await, at(cluster, follower).await);
+        let (leader, member) = (cluster.at_leader().await, cluster.at(follower).await);
         for id in 1..=3 {
             leader.lease_grant(caller, LeaseGrantRequest { ttl: 600, id }).await.unwrap();
         }
@@ -36,12 +34,10 @@ fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
         let key = leader.lock(caller, request(1)).await.unwrap().key;
         let mut waiter = Box::pin(member.lock(caller, request(2)));
         timeout(SECOND, &mut waiter).await.unwrap_err();
-        let others = cluster.nodes.ids().into_iter().filter(|other| *other != follower);
-        let links: Vec<_> = others.flat_map(|it| [(follower, it), (it, follower)]).collect();
-        links.iter().for_each(|&(from, to)| cluster.network.cut(node_ip(from), node_ip(to)));
+        cluster.nodes.isolate(follower);
         drop(waiter);
         pass(60 * SECOND).await;
-        links.iter().for_each(|&(from, to)| cluster.network.heal(node_ip(from), node_ip(to)));
+        cluster.nodes.reconnect(follower);
         leader.unlock(caller, UnlockRequest { key }).await.unwrap();
         timeout(30 * SECOND, leader.lock(caller, request(3))).await.unwrap().unwrap();
     });
@@ -50,7 +46,7 @@ fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
 #[test]
 fn lease_is_renewed_at_a_member_that_has_not_applied_its_grant() {
     with_cluster(0, async |cluster, _| {
-        let (leader, member) = (at_leader(cluster).await, at(cluster, cluster.follower()).await);
+        let (leader, member) = (cluster.at_leader().await, cluster.at(cluster.follower()).await);
         member.range(&caller(), range("a", "")).await.unwrap();
         cluster.nodes.slow_down_apply(cluster.follower(), 10 * SECOND);
         leader.lease_grant(&caller(), LeaseGrantRequest { ttl: 5, id: 1 }).await.unwrap();
@@ -63,14 +59,14 @@ fn lease_is_renewed_at_a_member_that_has_not_applied_its_grant() {
 #[test]
 fn short_write_passes_commands_that_read_many_keys() {
     with_cluster(0, async |cluster, _| {
-        let (leader, caller) = (at_leader(cluster).await, &caller());
+        let (leader, caller) = (cluster.at_leader().await, &caller());
         put_many(&leader, LONG).await;
         let long = long_command();
-        let before = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
-        cluster.nodes.slow_down_apply(cluster.nodes.leader().unwrap().1, SECOND);
+        let before = leader.put(caller, put("b", "")).await.unwrap().header.unwrap().revision;
+        cluster.nodes.slow_down_apply(cluster.leader(), SECOND);
         let short = async {
             pass(SECOND / 2).await;
-            leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision
+            leader.put(caller, put("b", "")).await.unwrap().header.unwrap().revision
         };
         let longs = try_join_all((0..4).map(|_| leader.txn(caller, long.clone())));
         let (longs, revision) = tokio::join!(longs, short);
@@ -81,24 +77,24 @@ fn short_write_passes_commands_that_read_many_keys() {
 #[test]
 fn burst_of_commands_that_read_many_keys_waits() {
     with_cluster(0, async |cluster, _| {
-        let (leader, caller) = (at_leader(cluster).await, &caller());
+        let (leader, caller) = (cluster.at_leader().await, &caller());
         put_many(&leader, LONG).await;
         let longs = try_join_all((0..12).map(|_| leader.txn(caller, long_command())));
-        while_slow(cluster, cluster.nodes.leader().unwrap().1, longs).await.unwrap();
+        while_slow(cluster, cluster.leader(), longs).await.unwrap();
     });
 }
 
 #[test]
 fn long_commands_whose_clients_leave_do_not_pile_up_in_the_log() {
     with_cluster(0, async |cluster, _| {
-        let (leader, caller) = (at_leader(cluster).await, &caller());
+        let (leader, caller) = (cluster.at_leader().await, &caller());
         put_many(&leader, LONG).await;
-        let before = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
-        cluster.nodes.slow_down_apply(cluster.nodes.leader().unwrap().1, 3 * SECOND);
+        let before = leader.put(caller, put("b", "")).await.unwrap().header.unwrap().revision;
+        cluster.nodes.slow_down_apply(cluster.leader(), 3 * SECOND);
         for _ in 0..4 {
             timeout(SECOND / 2, leader.txn(caller, long_command())).await.unwrap_err();
         }
-        let after = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
+        let after = leader.put(caller, put("b", "")).await.unwrap().header.unwrap().revision;
         assert!(after <= before + 2, "{} long commands were applied", after - before - 1);
     });
 }
@@ -121,7 +117,7 @@ pub(super) async fn while_slow<T>(
 /// Puts 128 keys that begin with `k`, so many times.
 pub(super) async fn put_many(services: &Services, times: u32) {
     for first in 0..times {
-        let puts = (0..128).map(|it| Request::RequestPut(put(format!("k{first}/{it}"))));
+        let puts = (0..128).map(|it| Request::RequestPut(put(&format!("k{first}/{it}"), "")));
         services.txn(&caller(), txn(puts)).await.unwrap();
     }
 }
@@ -129,17 +125,5 @@ pub(super) async fn put_many(services: &Services, times: u32) {
 /// It counts the keys of [`put_many`].
 fn long_command() -> TxnRequest {
     let page = RangeRequest { limit: 1, ..range("k", "l") };
-    txn([Request::RequestPut(put("a".into())), Request::RequestRange(page)])
-}
-
-fn put(key: String) -> PutRequest {
-    PutRequest { key: key.into(), ..Default::default() }
-}
-
-pub(super) async fn at(cluster: &Cluster, node: NodeId) -> Services {
-    cluster.nodes.call(node, async |it| it).await.unwrap()
-}
-
-pub(super) async fn at_leader(cluster: &Cluster) -> Services {
-    at(cluster, cluster.nodes.leader().unwrap().1).await
+    txn([Request::RequestPut(put("a", "")), Request::RequestRange(page)])
 }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use self::etcd_port::EtcdWatch;
 use self::steps::{Outcome, Refusal, Step};
-use super::coordination::{Cluster, with_cluster};
+use super::cluster::{Cluster, with_cluster};
 use super::nodes::NODES;
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;

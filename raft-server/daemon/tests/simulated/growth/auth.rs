@@ -9,8 +9,8 @@ use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::etcd::permission::Type;
 use raft_server_store::etcd_types::etcd::{
     AuthenticateRequest, DeleteRangeRequest, Empty, NameRequest, Permission, RangeRequest,
-    RoleGrantPermissionRequest, RoleRequest, RoleRevokePermissionRequest, UserAddRequest,
-    UserChangePasswordRequest, UserGrantRoleRequest, UserRevokeRoleRequest,
+    RoleRequest, RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest,
+    UserRevokeRoleRequest,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 
@@ -19,6 +19,7 @@ use super::keys::{prefix, put};
 use super::meter::Growth::{Constant, Linear, Product};
 use super::watches::{Stream, key};
 use super::world::World;
+use crate::simulated::identities::{add_role, grant_permission, grant_role};
 use crate::simulated::virtual_time::pass;
 
 /// A password, and its hash with a low cost.
@@ -134,16 +135,7 @@ fn add_user(name: &str) -> Change {
     Change::AddUser(UserAddRequest { name: name.into(), hashed_password, ..Default::default() })
 }
 
-fn add_role(name: &str) -> Change {
-    Change::AddRole(named(name))
-}
-
-fn grant_role(user: &str, role: &str) -> Change {
-    Change::GrantRole(UserGrantRoleRequest { user: user.into(), role: role.into() })
-}
-
 fn permit(role: &str, keys: &str) -> Change {
     let (range, perm_type) = (prefix(keys), Type::Readwrite.into());
-    let perm = Some(Permission { perm_type, key: range.key, range_end: range.range_end });
-    Change::GrantPermission(RoleGrantPermissionRequest { name: role.into(), perm })
+    grant_permission(role, Permission { perm_type, key: range.key, range_end: range.range_end })
 }

@@ -75,9 +75,8 @@ async fn members(world: &World<'_>) {
     let name = "Cluster/MemberAdd Cluster/MemberUpdate Cluster/MemberPromote Cluster/MemberRemove";
     world.repeat(Constant, name, change).await;
     let transfer = async |_| {
-        let (_, leader) = world.nodes.leader().unwrap();
-        let services = world.nodes.call(leader, async |it| it).await.unwrap();
-        let request = MoveLeaderRequest { target_id: leader.get() % 3 + 1 };
+        let services = world.cluster.at_leader().await;
+        let request = MoveLeaderRequest { target_id: world.cluster.follower().get() };
         services.move_leader(caller, request).await.unwrap();
     };
     // The new leader starts the time of each lease.

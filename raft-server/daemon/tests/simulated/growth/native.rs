@@ -1,30 +1,27 @@
 //! The native protocol. The costs include those of the client library.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quinn::TransportConfig;
 use raft_core::NodeId;
 use raft_server_client::{Client, Retry};
-use raft_server_fixtures::raw_client::{HELLO, RawClient};
+use raft_server_fixtures::raw_client::RawClient;
 use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Projection, Put, RangeRequest, Relation, Revision,
     SessionLimit, SessionLimitChange, Txn, TxnOp,
 };
 use raft_server_protocol::settings::{SettingChange, SettingValue};
 use raft_server_protocol::wire::{
-    Consistency, LeaseId, MemberChange, Request, RequestBody, Response, ServerHello, WatchRequest,
+    Consistency, LeaseId, MemberChange, Request, RequestBody, WatchRequest,
 };
-use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
 use tokio::sync::Mutex;
 
 use super::elections::QUEUE;
 use super::meter::Growth::{Constant, Linear, Scan};
 use super::watches::overlapping;
 use super::world::{LARGE_LEASE, World};
-use crate::simulated::nodes::{client_address, client_ip};
+use crate::simulated::nodes::client_address;
 use crate::simulated::virtual_time::pass;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -37,11 +34,7 @@ pub(super) async fn cases(world: &World<'_>) {
         slow.send(&Request { id: 1, body: RequestBody::Range { request, consistency } }).await;
     }
     let raw = Mutex::new(connect(world).await);
-    let ping = async |_| {
-        let mut raw = raw.lock().await;
-        raw.send(&Request { id: 1, body: RequestBody::Ping }).await;
-        let _: Response = raw.read().await;
-    };
+    let ping = async |_| _ = raw.lock().await.call(1, RequestBody::Ping).await;
     world.repeat(Constant, "RequestBody::Ping", ping).await;
     let open =
         async |_| _ = world.client(2, Retry::ExactlyOnce).put(put("other/key")).await.unwrap();
@@ -209,27 +202,16 @@ async fn administration(world: &World<'_>, client: &Client) {
     let compact = async { _ = client.compact_log(&node).await.unwrap() };
     world.once(Linear, "SnapshotRequest::CompactLog: frees each entry", compact).await;
     // The new leader starts the time of each lease.
-    let transfer = async |_| {
-        let (_, leader) = world.nodes.leader().unwrap();
-        client.transfer(Some(NodeId(leader.get() % 3 + 1))).await.unwrap();
-    };
+    let transfer = async |_| _ = client.transfer(Some(world.cluster.follower())).await.unwrap();
     world.repeat(Linear, "RequestBody::Transfer", transfer).await;
 }
 
 /// A client that accepts so little at a time that a response which it does not read stays at the node.
 async fn connect(world: &World<'_>) -> RawClient {
-    let ip = client_ip(5);
-    let endpoint = world.network.at(ip).client_endpoint(SocketAddr::new(ip, 0)).unwrap();
-    let mut config = tls::client_config(&world.certificates.client, Protocol::Client).unwrap();
     let mut transport = TransportConfig::default();
     transport.stream_receive_window(256_u32.into());
     transport.keep_alive_interval(Some(Duration::from_secs(2)));
-    config.transport_config(Arc::new(transport));
-    let connecting = endpoint.connect_with(config, client_address(world.node), SERVER_NAME);
-    let mut client = RawClient::on(connecting.unwrap().await.unwrap()).await;
-    client.send(&HELLO).await;
-    let _: ServerHello = client.read().await;
-    client
+    world.cluster.raw_client(5, world.node, transport).await
 }
 
 fn put(key: &str) -> Put {

@@ -15,15 +15,15 @@ use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
     LeaseGrantRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use raft_testkit::node_swarm::{Conditions, Shared};
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::time::timeout;
 
 use super::keys::put;
 use super::meter::{Comparison, Cost, Growth, Meter};
 use super::watches::{Stream, key};
-use crate::simulated::nodes::{Certificates, Nodes, client_ip};
-use crate::simulated::run::client;
+use crate::simulated::cluster::{Cluster, defaults};
+use crate::simulated::nodes::client_ip;
 use crate::simulated::virtual_time::pass;
 
 /// The lease of all keys with the prefix `k`.
@@ -42,9 +42,7 @@ pub(super) struct World<'a> {
     /// It may write the prefixes `k` and `other`, so its rights are checked.
     pub(super) caller: Caller,
     pub(super) administrator: Caller,
-    pub(super) nodes: Nodes,
-    pub(super) network: LossyUdp,
-    pub(super) certificates: Certificates,
+    pub(super) cluster: Cluster,
     meter: &'a Meter,
     costs: RefCell<Vec<(&'static str, Growth, Cost)>>,
 }
@@ -56,7 +54,8 @@ pub(super) fn compare(cases: impl AsyncFn(&World<'_>)) -> Vec<Comparison> {
         let mut costs = Vec::new();
         meter.run(async {
             let shared = Arc::new(Shared::new(0));
-            let world = World::start(scale, &meter, &shared, &stores).await;
+            let cluster = Cluster::start(&shared, &stores, Conditions::GOOD, true, defaults).await;
+            let world = World::new(scale, &meter, cluster).await;
             timeout(Duration::from_secs(600), cases(&world)).await.expect("the cases end");
             assert_eq!(shared.violation(), None);
             costs = world.costs.take();
@@ -69,22 +68,11 @@ pub(super) fn compare(cases: impl AsyncFn(&World<'_>)) -> Vec<Comparison> {
 }
 
 impl<'a> World<'a> {
-    async fn start(
-        scale: usize,
-        meter: &'a Meter,
-        shared: &Arc<Shared>,
-        stores: &tempfile::TempDir,
-    ) -> Self {
-        let certificates = Certificates::new();
-        let network = LossyUdp::new(Arc::clone(shared), Conditions::GOOD);
-        let nodes = Nodes::new(shared, &network, &certificates, stores, true);
-        for node in nodes.ids() {
-            nodes.start(node).await;
-        }
+    async fn new(scale: usize, meter: &'a Meter, cluster: Cluster) -> Self {
         // The first call waits for a leader and upgrades the store.
-        client(&network, &certificates, &[NodeId(1)], 9, Retry::WhenSafe).leases().await.unwrap();
-        let node = NodeId(nodes.leader().unwrap().1.get() % 3 + 1);
-        let services = nodes.call(node, async |it| it).await.unwrap();
+        cluster.client_with(9, &[NodeId(1)], Retry::WhenSafe).leases().await.unwrap();
+        let node = cluster.follower();
+        let services = cluster.at(node).await;
         let mut role = Role::default();
         (role.clients, role.read) = (vec![Role::EVERYONE.into()], vec![String::new()]);
         role.write = vec!["k".into(), "other".into()];
@@ -92,18 +80,7 @@ impl<'a> World<'a> {
         let [caller, administrator] = [Access::of_roles(vec![role]), Access::default()]
             .map(|access| Caller::new(access.grants(&identity), client_ip(1), true));
         let costs = RefCell::default();
-        Self {
-            scale,
-            node,
-            services,
-            caller,
-            administrator,
-            nodes,
-            network,
-            certificates,
-            meter,
-            costs,
-        }
+        Self { scale, node, services, caller, administrator, cluster, meter, costs }
     }
 
     /// Adds what every case has around it. Returns the slow clients, which have events and do not read them.
@@ -188,6 +165,6 @@ impl<'a> World<'a> {
 
     /// A client of the native protocol.
     pub(super) fn client(&self, number: u8, retry: Retry) -> Client {
-        client(&self.network, &self.certificates, &[self.node], number, retry)
+        self.cluster.client_with(number, &[self.node], retry)
     }
 }

@@ -23,16 +23,17 @@ use raft_server_fixtures::checks::{History, Violation};
 use raft_server_service::service::{Caller, Services};
 use raft_server_store::etcd_types::store::Command;
 use raft_server_store::etcd_types::store::command::Op;
-use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use raft_testkit::node_swarm::{Conditions, Shared};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::locks::Locks;
 use self::writers::Workload;
+use super::cluster::Cluster;
 use super::faults::{Fault, Faults, join};
 use super::identities::caller;
-use super::nodes::{Certificates, NODES, Nodes, node_ip};
+use super::nodes::{NODES, Nodes};
 use super::space::{self, Churn};
 use super::virtual_time::pass;
 
@@ -71,7 +72,6 @@ const END_MAX: Duration = Duration::from_secs(75);
 struct Run {
     shared: Arc<Shared>,
     nodes: Arc<Nodes>,
-    network: LossyUdp,
     caller: Caller,
     workload: Workload,
     history: Mutex<History>,
@@ -87,26 +87,22 @@ pub(super) async fn run_in(
     plan: Vec<Fault>,
     stores: &TempDir,
 ) -> BTreeMap<String, u64> {
-    let conditions = Conditions::random(prng);
-    let network = LossyUdp::new(Arc::clone(shared), conditions);
-    let forwards = !prng.one_in(4);
-    let mut nodes = Nodes::new(shared, &network, &Certificates::new(), stores, forwards);
-    if prng.one_in(3) {
-        nodes.keep_small_logs();
-    }
-    nodes.services.progress_interval = Duration::from_millis(300);
-    if prng.one_in(2) {
-        nodes.services.limits.event_bytes_max = 600;
-    }
-    space::configure(&mut nodes.services, seed);
-    let nodes = Arc::new(nodes);
-    for node in nodes.ids() {
-        nodes.start(node).await;
-    }
+    let (conditions, forwards) = (Conditions::random(prng), !prng.one_in(4));
+    let configure = |nodes: &mut Nodes| {
+        if prng.one_in(3) {
+            nodes.keep_small_logs();
+        }
+        nodes.services.progress_interval = Duration::from_millis(300);
+        if prng.one_in(2) {
+            nodes.services.limits.event_bytes_max = 600;
+        }
+        space::configure(&mut nodes.services, seed);
+    };
+    let cluster = Cluster::start(shared, stores, conditions, forwards, configure).await;
+    let Cluster { network, nodes, .. } = &cluster;
     let run = Arc::new(Run {
         shared: Arc::clone(shared),
-        nodes: Arc::clone(&nodes),
-        network: network.clone(),
+        nodes: Arc::clone(nodes),
         caller: caller(),
         workload: Workload::random(prng),
         history: Mutex::default(),
@@ -135,7 +131,7 @@ pub(super) async fn run_in(
     if !prng.one_in(3) {
         writers.spawn(Arc::clone(&run).disturb_leaders());
     }
-    Faults::new(Arc::clone(shared), network.clone(), Arc::clone(&nodes)).cause(plan).await;
+    Faults::new(&cluster).cause(plan).await;
     shared.end_faults();
     network.set_conditions(Conditions::GOOD);
     let end = async {
@@ -216,11 +212,9 @@ impl Run {
 
     /// Cuts all links of a node until `meanwhile` ends.
     async fn cut_off(&self, node: NodeId, meanwhile: impl Future<Output = ()>) {
-        let others = self.nodes.ids().into_iter().filter(|other| *other != node);
-        let links: Vec<_> = others.flat_map(|it| [(node, it), (it, node)]).collect();
-        links.iter().for_each(|&(from, to)| self.network.cut(node_ip(from), node_ip(to)));
+        self.nodes.isolate(node);
         meanwhile.await;
-        links.iter().for_each(|&(from, to)| self.network.heal(node_ip(from), node_ip(to)));
+        self.nodes.reconnect(node);
     }
 
     async fn disturb_leaders(self: Arc<Self>) {
