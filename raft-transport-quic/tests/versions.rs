@@ -55,7 +55,7 @@ async fn hello_with_further_fields_is_accepted() {
     let mut hello = hello_of(1, 3);
     hello.extend([7; 40]);
     hello[4] += 40;
-    let connection = dial_with(&ca, ONE, &two, &with_vote(&hello, ONE, TWO)).await;
+    let _connection = dial_with(&ca, ONE, &two, &with_vote(&hello, ONE, TWO)).await;
     inbox.wait("the message behind the hello", |seen| seen.messages == 1);
 }
 
