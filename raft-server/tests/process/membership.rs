@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::http::get_from;
 use super::keys::put_of;
 use super::operations::{pinned_leader, until_membership};
-use super::poll::{until, until_contains};
+use super::poll::{PATIENCE, until, until_contains};
 use super::program::finish;
 use super::writers::Writers;
 use crate::runtime::{block_on, runtime};
@@ -165,7 +165,9 @@ fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
     let history = runtime.block_on(writers.stop());
     assert_eq!((history.unknown, history.refused), (0, 0), "no call fails");
     assert!(history.acknowledged.len() > 100, "{} writes", history.acknowledged.len());
-    let report = block_on(until_membership(&cluster.client(), |report| report.is_final));
+    // A client with all endpoints would dial the three stopped nodes first.
+    let client = cluster.client_of(vec![cluster.endpoint(6)], PATIENCE);
+    let report = block_on(until_membership(&client, |report| report.is_final));
     let voters = report.members.iter().filter(|member| member.role == MemberRole::Voter);
     let voters: Vec<_> = voters.map(|member| member.node).collect();
     assert_eq!(voters, [4, 5, 6].map(NodeId));

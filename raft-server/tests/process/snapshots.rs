@@ -5,10 +5,12 @@ use raft_core::{LogIndex, Term};
 use super::cluster::Cluster;
 use super::full_disk::with_small_file_systems;
 use super::installs::received_bytes;
+use super::keys::write_keys;
 use super::operations::pinned_leader;
 use super::poll;
 use super::program::{Finished, finish};
 use super::small_logs::{assert_stores_are_equal, leave_behind, metric, started_with, write};
+use crate::runtime::block_on;
 
 #[test]
 fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
@@ -232,7 +234,8 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
     let mut highest = Term(0);
     let mut expect_higher_term = |cluster: &mut Cluster| {
         cluster.start_with(1, false);
-        write(cluster, "later", 1);
+        // A new client has no connection and no session from before a recovery.
+        block_on(write_keys(&cluster.client(), [0]));
         let term = cluster.status(1).term;
         assert!(term > highest, "{term} after {highest}");
         highest = term;
