@@ -144,7 +144,7 @@ async fn only_a_later_hello_replaces_a_connection_in_use() {
         assert_eq!(used.close_reason(), None, "replaced by hello {sequence}");
     }
     // Node 1 has lost its side of the connection.
-    let later = dial_with(&ca, ONE, &two, &with_vote(&hello_numbered(3), ONE, TWO)).await;
+    let _later = dial_with(&ca, ONE, &two, &with_vote(&hello_numbered(3), ONE, TWO)).await;
     assert_replaced(&used).await;
     inbox.wait("a message on the later connection", |seen| seen.messages == 2);
 }
@@ -160,7 +160,7 @@ async fn restarted_peer_replaces_the_connection_of_its_earlier_process() {
             dial_with(&ca, peer, &transport, &with_vote(&hello_numbered(9), peer, node)).await;
         inbox.wait("a message of the earlier process", |seen| seen.messages == 1);
 
-        let later =
+        let _later =
             dial_with(&ca, peer, &transport, &with_vote(&hello_after_restart(), peer, node)).await;
         assert_replaced(&earlier).await;
         inbox.wait("a message of the later process", |seen| seen.messages == 2);
