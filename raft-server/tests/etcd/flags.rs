@@ -153,8 +153,13 @@ impl Members {
         assert_eq!(found["kvs"][0]["value"], bytes(value));
     }
 
+    /// Waits until each of these voters lists all of them. The leader lists a change before the others have it.
+    fn until_voters(&self, voters: &[usize]) {
+        voters.iter().for_each(|&at| self.until_listed(at, voters));
+    }
+
     /// Waits until the voters have these names and their peer URLs.
-    fn until_voters(&self, at: usize, voters: &[usize]) {
+    fn until_listed(&self, at: usize, voters: &[usize]) {
         let listed = || self.ok(at, "", "cluster/member/list", &json!({}))["members"].clone();
         let votes = |it: &Value, member: usize| {
             it["name"] == format!("m{member}")
@@ -235,7 +240,7 @@ fn three_members_with_plain_peers_replace_one_at_its_address() {
     // In etcd the last of the first members may start as one that joins.
     members.start(2, &(first(&members, &[1, 2, 0]) + " --initial-cluster-state existing"));
     members.put(0, "1");
-    members.until_voters(0, &[0, 1, 2]);
+    members.until_voters(&[0, 1, 2]);
     let old = members.ok(2, "", "maintenance/status", &json!({}))["header"]["member_id"].clone();
     members.kill(2);
     fs::rename(members.path("m2.etcd"), members.path("lost")).unwrap();
@@ -244,7 +249,7 @@ fn three_members_with_plain_peers_replace_one_at_its_address() {
     assert!(members.refusal(2).contains("has run before"));
     members.ok(0, "", "cluster/member/remove", &json!({ "ID": old }));
     assert_ne!(members.join(2, 1, false), old);
-    members.until_voters(0, &[0, 1, 2]);
+    members.until_voters(&[0, 1, 2]);
     members.kill(0);
     members.assert_value(2, "", "1");
     members.put(2, "2");
@@ -263,7 +268,7 @@ fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_r
     let id = members.join(1, 0, true);
     members.assert_value(1, "", "1");
     members.ok(0, "", "cluster/member/promote", &json!({ "ID": id }));
-    members.until_voters(0, &[0, 1]);
+    members.until_voters(&[0, 1]);
     members.ok(
         0,
         "",
@@ -273,7 +278,7 @@ fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_r
     members.kill(1);
     members.start(2, "--data-dir m1.etcd --initial-cluster-state existing");
     members.put(2, "2");
-    members.until_voters(0, &[0, 2]);
+    members.until_voters(&[0, 2]);
     until_contains(|| members.log(2), "established TCP streaming connection");
     members.ok(0, "", "cluster/member/remove", &json!({ "ID": id }));
     assert!(ended(members.running.get_mut(&2).unwrap()).success(), "{}", members.log(2));

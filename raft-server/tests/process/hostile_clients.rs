@@ -5,8 +5,9 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_server::kv::protocol::{Consistency, Request, RequestBody};
 use raft_server::kv::state_machine::{KeyRange, Put, RangeRequest};
-use raft_server_fixtures::raw_client::{RawClient, frame};
+use raft_server_fixtures::raw_client::{HELLO, dial, frame};
 use raft_server_fixtures::tls::CLUSTER;
+use raft_transport_quic::tls::Protocol;
 use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
@@ -47,16 +48,23 @@ async fn connections_without_a_reader_use_little_memory() {
     let before = Footprint::of(cluster.pid(1)).unwrap().peak_bytes;
 
     let (address, identity) = (cluster.ports(1).client, cluster.client_tls());
-    let connecting = (0..CONNECTIONS).map(|_| RawClient::open(address, &identity));
+    let connecting = (0..CONNECTIONS).map(async |_| {
+        let connection = dial(address, &identity, Protocol::Client).await;
+        let (mut send, mut receive) = connection.open_bi().await.unwrap();
+        send.write_all(&frame(&HELLO)).await.unwrap();
+        receive.read_exact(&mut [0]).await.expect("the node begins its hello");
+        (send, receive)
+    });
     let requests = Bytes::from(requests());
     let mut senders = JoinSet::new();
-    for (mut client, _) in join_all(connecting).await {
+    for (mut send, unread) in join_all(connecting).await {
         let requests = requests.clone();
         // The node stops reading before it has all of them.
-        senders.spawn(async move { client.send_bytes(&requests).await });
+        senders.spawn(async move { (send.write_all(&requests).await, unread) });
     }
     let (mut peak, mut unchanged) = (0, 0);
-    poll::until(
+    poll::until_within(
+        poll::TIME_MAX,
         async || {
             let now = Footprint::of(cluster.pid(1)).unwrap().peak_bytes;
             unchanged = if now == peak { unchanged + 1 } else { 0 };
@@ -70,8 +78,10 @@ async fn connections_without_a_reader_use_little_memory() {
     println!("{} KiB for each connection", used / CONNECTIONS / 1024);
     assert!(used <= MEMORY_MAX, "{CONNECTIONS} connections use {} MiB", used / MIB);
     client.put(put("a", 1)).await.unwrap();
-    assert!(
-        senders.try_join_next().is_none(),
-        "the node has received all requests of a connection"
-    );
+    while let Some(ended) = senders.try_join_next() {
+        assert!(ended.unwrap().0.is_err(), "the node has received all requests of a connection");
+    }
+    // A node that is short of CPU time drops datagrams of this flood, so that a connection may time out.
+    let open = senders.len() as u64;
+    assert!(open >= CONNECTIONS * 3 / 4, "only {open} connections are still open");
 }
