@@ -69,6 +69,7 @@ main() {
         runbooks)
             need_machines
             need jq jq vmstat procps
+            need_server etcdctl etcd-client
             need_release_0_1_0
             variables=(RELEASE_0_1_0="$RELEASE_0_1_0")
             ;;
