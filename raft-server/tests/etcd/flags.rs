@@ -293,6 +293,7 @@ fn majority_begins_a_cluster_and_a_new_token_begins_another() {
     };
     (0..2).for_each(|member| members.start(member, &flags(&members, "old")));
     members.put(0, "old");
+    assert!(!members.log(0).contains("the vote of every listed member"), "{}", members.log(0));
     members.start(2, &flags(&members, "old"));
     members.assert_value(2, "", "old");
     for member in 0..2 {

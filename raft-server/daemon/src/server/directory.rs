@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use raft_core::Incarnation;
+use raft_core::{FirstElection, Incarnation};
 use raft_server_node::{Node, NodeHandle};
 use raft_transport_quic::QuicTransport;
 use tokio::task::JoinSet;
@@ -53,7 +53,7 @@ impl Directory {
         if !self.has_membership {
             tracing::warn!(target: TARGET, "{}", waiting(config, self.record.identity.incarnation));
         }
-        if self.first_voters > 1 {
+        if self.first_voters > 1 && config.raft.first_election == FirstElection::EveryVoter {
             tracing::info!(target: TARGET, "{EMPTY_LOG}");
         }
     }
