@@ -96,6 +96,8 @@ pub(crate) async fn three(hub: &Hub, change: fn(&mut Settings)) -> [(NodeHandle,
     let one = builder(1, &first).start().await.expect("it starts");
     one.campaign().await;
     one.wait_for_leader(WAIT_MAX).await.expect("a node is elected");
+    // The leader then writes nothing by itself, so that a fault hits the write of the test.
+    within(one.history().wait_for(|history| history.id.is_some())).await.expect("it runs");
     [(one, first), (two, second), (three, third)]
 }
 
