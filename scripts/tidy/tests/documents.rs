@@ -133,6 +133,15 @@ fn check_make(makefile: &str, arguments: &[String]) -> Result<(), String> {
 /// Packages, examples and binaries that are named exist.
 fn check_cargo(arguments: &[String]) -> Result<(), String> {
     let arguments = arguments.split(|argument| argument == "--").next().unwrap_or_default();
+    // These two commands also take a dependency.
+    if let ["build" | "clean", "-p", name] =
+        Vec::from_iter(arguments.iter().map(String::as_str))[..]
+        && std::fs::read_to_string(root().join("Cargo.lock"))
+            .unwrap()
+            .contains(&format!("name = \"{name}\"\n"))
+    {
+        return Ok(());
+    }
     let named = |flag: &str| {
         let position = arguments.iter().position(|argument| argument == flag)?;
         arguments.get(position + 1).cloned()
@@ -170,6 +179,14 @@ fn directory_of(package: &str) -> Option<PathBuf> {
 fn packages_are_found_by_their_names() {
     assert_eq!(directory_of("tidy"), Some(root().join("scripts/tidy")));
     assert_eq!(directory_of("scripts"), None);
+}
+
+#[test]
+fn dependency_can_be_built_but_not_tested() {
+    let check = |command: &str| check_cargo(&Vec::from_iter(command.split(' ').map(Into::into)));
+    assert!(check("build -p librocksdb-sys").is_ok());
+    assert!(check("build -p librocksdb").is_err());
+    assert!(check("test -p librocksdb-sys").is_err());
 }
 
 #[test]
