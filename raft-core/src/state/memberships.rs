@@ -53,6 +53,13 @@ impl Memberships {
         self.version() <= commit
     }
 
+    /// The latest configuration up to `commit`, or else the first one.
+    pub(crate) fn committed(&self, commit: LogIndex) -> &Arc<Membership> {
+        let later = self.by_index.partition_point(|&(index, _)| index <= commit);
+        let found = self.by_index.get(later.saturating_sub(1));
+        found.map_or(&self.no_members, |(_, membership)| membership)
+    }
+
     /// The configuration before the one in force, if it is known.
     pub(crate) fn previous(&self) -> Option<&Membership> {
         let at = self.by_index.len().checked_sub(2)?;

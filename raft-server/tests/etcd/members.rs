@@ -50,8 +50,14 @@ fn change_that_would_cost_the_quorum_is_refused_at_both_ports_unless_it_is_force
         let forced = client.force_membership_change(demote, None).await.unwrap_err().to_string();
         assert!(!forced.contains("would stop"), "{forced}");
     });
-    let members = nodes.ok(leader, "cluster/member/list", &json!({}))["members"].to_string();
-    assert!(members.contains("\"isLearner\":true"), "{members}");
+    // The change is in the log of the leader, but is not listed before it is committed.
+    let learners = |nodes: &Nodes| {
+        let listed = nodes.ok(leader, "cluster/member/list", &json!({}));
+        listed["members"].to_string().matches("\"isLearner\":true").count()
+    };
+    assert_eq!(learners(&nodes), 0);
+    nodes.cluster.start(down);
+    until_true(|| learners(&nodes) == 1, || nodes.cluster.log(leader));
 }
 
 #[test]
@@ -81,7 +87,12 @@ fn urls_of_members_are_listed_as_they_were_given() {
     let urls = json!(["http://127.0.0.1:1", "https://localhost:2"]);
     let first = json!({ "ID": "1", "name": "one", "peerURLs": own, "clientURLs": clients });
     let second = |urls| json!({ "ID": "2", "peerURLs": urls, "isLearner": true });
-    assert_eq!(add(urls.clone())["members"], json!([first, second(urls)]));
+    // It is to vote, and is listed as a learner only until it does.
+    let (added, voter) = (add(urls.clone()), json!({ "ID": "2", "peerURLs": urls }));
+    assert_eq!((&added["member"], &added["members"]), (&voter, &json!([first, voter])));
+    let last = nodes.post(1, "cluster/member/remove", &json!({ "ID": 1 })).1;
+    let too_few = "etcdserver: re-configuration failed due to not enough started members";
+    assert_eq!(last["error"], too_few);
     for used in ["http://localhost:2", "https://one.example:2380"] {
         let refused = add(json!(["http://127.0.0.1:3", used]));
         assert_eq!(refused["error"], "etcdserver: Peer URLs already exists");

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{
-    Contradiction, DeclineReason, Input, LogIndex, NodeId, ReadConsistency, Refusal, Term,
-    TransferFailure,
+    Contradiction, DeclineReason, Input, LogIndex, Membership, NodeId, ReadConsistency, Refusal,
+    Term, TransferFailure,
 };
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
@@ -308,6 +308,16 @@ impl NodeHandle {
     #[must_use]
     pub fn membership(&self) -> watch::Receiver<MembershipInForce> {
         self.shared().membership.subscribe()
+    }
+
+    /// The latest configuration that this node knows to be committed, or else the first one in its log. Unlike the
+    /// [configuration in force](Self::membership), no leader can roll it back. It may be
+    /// [joint](Membership::is_joint), and then still needs a quorum of the outgoing voters.
+    ///
+    /// Cheap: no request to the driver. It is at least as recent as the last [`status`](Self::status).
+    #[must_use]
+    pub fn committed_membership(&self) -> Arc<Membership> {
+        Arc::clone(&self.shared().membership.known().committed)
     }
 
     /// A receiver for the peers that refuse this node, now and after each change.

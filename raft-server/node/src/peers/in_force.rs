@@ -14,19 +14,21 @@ pub(crate) struct PublishedMembership {
     channel: OnceLock<watch::Sender<MembershipInForce>>,
 }
 
-/// A [`MembershipInForce`] without a copy.
+/// A [`MembershipInForce`] without a copy, and the last committed configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct InForce {
     pub(crate) version: LogIndex,
     pub(crate) membership: Arc<Membership>,
     pub(crate) participation: Participation,
+    pub(crate) committed: Arc<Membership>,
 }
 
 impl PublishedMembership {
     pub(crate) fn of(core: &raft_core::Node) -> Self {
         let raft_core::Status { membership_version: version, membership, participation, .. } =
             core.status();
-        Self::new(InForce { version, membership, participation })
+        let committed = Arc::clone(core.committed_membership());
+        Self::new(InForce { version, membership, participation, committed })
     }
 
     pub(super) const fn new(first: InForce) -> Self {

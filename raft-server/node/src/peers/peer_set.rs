@@ -147,6 +147,7 @@ impl PeerSet {
         if self.is_settled {
             return;
         }
+        self.published.known().committed = Arc::clone(core.committed_membership());
         let status = core.status();
         if status.membership_version <= status.commit_index {
             self.on_settled();
@@ -331,7 +332,7 @@ mod tests {
         let transport = Arc::clone(&recorder) as Arc<dyn Transport>;
         let (version, membership) = (LogIndex::ZERO, Arc::default());
         let participation = Participation::NotAMember;
-        let first = InForce { version, membership, participation };
+        let first = InForce { version, membership, participation, committed: Arc::default() };
         let published = Arc::new(PublishedMembership::new(first));
         let seen = published.subscribe();
         let listed =

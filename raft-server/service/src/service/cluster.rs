@@ -11,8 +11,8 @@ use super::caller::Caller;
 use super::peer_urls::have_address;
 use super::state::Services;
 
-/// How long the first list after a start waits for this member to be announced.
-const PUBLISH_TIME_MAX: Duration = Duration::from_secs(2);
+/// How long the first list after a start waits for this member to replay its log and to be announced.
+const START_TIME_MAX: Duration = Duration::from_secs(2);
 
 impl Services {
     /// Lists the members. The id of a member is that of its node. It needs no login: Patroni reads the list first.
@@ -25,21 +25,37 @@ impl Services {
             self.read_barrier().await?;
         }
         let (own, urls) = (self.0.config.node.get(), &self.0.config.options.client_urls);
-        if !urls.is_empty() {
-            let published = self.until(|reader| reader.tables(|it| it.members.contains_key(&own)));
-            // The list names this member in any case.
-            let _ = timeout(PUBLISH_TIME_MAX, published).await;
-        }
-        Ok(MembersResponse { header: self.header_at(0), members: self.members() })
+        let started = async {
+            // After a start, this node has to learn again that its last entries are committed.
+            let _ = self.until_replayed().await;
+            if !urls.is_empty() {
+                self.until(|reader| reader.tables(|it| it.members.contains_key(&own))).await;
+            }
+        };
+        // An operator needs the list also from a member that does not get so far.
+        let _ = timeout(START_TIME_MAX, started).await;
+        let members = self.members().await;
+        Ok(MembersResponse { header: self.header_at(0), members })
     }
 
-    pub(super) fn members(&self) -> Vec<Member> {
-        let membership = self.0.node.membership().borrow().membership.clone();
+    /// Whether this member is a learner, or its promotion is not complete.
+    pub(super) fn is_learner(&self) -> bool {
+        let node = self.0.config.node;
+        is_learner_in(&self.0.node.committed_membership(), node)
+            || is_learner_in(&self.0.membership.borrow().membership, node)
+    }
+
+    /// The committed members. Operators stop a member once a change is listed, and that may cost the quorum while the
+    /// change is only in the log.
+    pub(super) async fn members(&self) -> Vec<Member> {
+        // A read barrier may end before the node has published what it has committed.
+        self.0.node.status().await;
+        let membership = self.0.node.committed_membership();
         membership.members().into_iter().map(|node| self.member(&membership, node)).collect()
     }
 
     pub(super) fn member(&self, membership: &Membership, node: NodeId) -> Member {
-        let (info, is_learner) = (membership.nodes.get(&node), membership.learners.contains(&node));
+        let (info, is_learner) = (membership.nodes.get(&node), is_learner_in(membership, node));
         let mut record = self.record_of(node);
         if node == self.0.config.node {
             record = Some(self.with_own_attributes(record.unwrap_or_default()));
@@ -85,5 +101,26 @@ impl Services {
             name => name.to_owned(),
         };
         store::Member { node: node.get(), name, client_urls: options.client_urls.clone(), ..record }
+    }
+}
+
+/// A joint configuration still needs a quorum of the outgoing voters, so those are the voters that clients see.
+fn is_learner_in(membership: &Membership, node: NodeId) -> bool {
+    let voters = if membership.is_joint() { &membership.outgoing } else { &membership.voters };
+    membership.contains(node) && !voters.contains(&node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn joint_configuration_is_listed_with_its_outgoing_voters() {
+        let mut membership = Membership::of_voters([1, 3].map(NodeId));
+        membership.learners.insert(NodeId(2));
+        let learners = |it: &Membership| [1, 2, 3, 4].map(|node| is_learner_in(it, NodeId(node)));
+        assert_eq!(learners(&membership), [false, true, false, false]);
+        membership.outgoing.extend([1, 2].map(NodeId));
+        assert_eq!(learners(&membership), [false, false, true, false]);
     }
 }

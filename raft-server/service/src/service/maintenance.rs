@@ -40,7 +40,7 @@ impl Services {
             raft_applied_index: raft.applied_index.get(),
             errors: no_leader.into_iter().chain(self.all_alarms().into_iter().map(alarm)).collect(),
             db_size_in_use: size(store.used_bytes),
-            is_learner: raft.membership.learners.contains(&raft.node),
+            is_learner: self.is_learner(),
         })
     }
 

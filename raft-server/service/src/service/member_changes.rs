@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft_core::{
-    MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, PromoteWhen, Refusal,
-    Status,
+    MemberInfo, Membership, MembershipChange, MembershipError, MembershipRefusal, NodeId,
+    PromoteWhen, Refusal, Status,
 };
 use raft_server_node::ChangeMembershipError;
 use raft_server_store::KvReader;
@@ -28,7 +28,7 @@ const PROMOTION_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Services {
     /// Adds a member with the next unused id. One that is to vote is a learner until it has caught up, so a member
-    /// that never starts costs no quorum.
+    /// that never starts costs no quorum. The response has the requested role: the caller need not promote the member.
     pub async fn member_add(
         &self,
         caller: &Caller,
@@ -48,8 +48,11 @@ impl Services {
         let awaits_promotion = !request.is_learner;
         let record =
             Member { node: node.get(), awaits_promotion, peer_urls: urls, ..Member::default() };
-        let members = self.members_with(record).await?;
-        let member = members.iter().find(|member| member.id == node.get()).cloned();
+        let mut members = self.members_with(record).await?;
+        let member = members.iter_mut().find(|member| member.id == node.get()).map(|member| {
+            member.is_learner = request.is_learner;
+            member.clone()
+        });
         Ok(MemberAddResponse { header: self.header_at(0), member, members })
     }
 
@@ -143,7 +146,7 @@ impl Services {
         self.propose(None, Op::Publish(record)).await?;
         // The leader may have applied it before this node.
         self.read_barrier().await?;
-        Ok(self.members())
+        Ok(self.members().await)
     }
 
     /// Checks that no URL has an address of another member.
@@ -187,7 +190,8 @@ impl Services {
             }
             Err(error) => return Err(Error::unavailable(&error)),
         }
-        Ok(MembersResponse { header: self.header_at(0), members: self.members() })
+        let members = self.members().await;
+        Ok(MembersResponse { header: self.header_at(0), members })
     }
 }
 
@@ -201,6 +205,8 @@ fn refused(refusal: MembershipRefusal) -> Result<(), Error> {
         Err(Error::MEMBER_NOT_FOUND)
     } else if matches!(refusal, MembershipRefusal::Lagging { .. }) {
         Err(Error::LEARNER_LAGS)
+    } else if matches!(refusal, MembershipRefusal::Invalid(MembershipError::NoVoters)) {
+        Err(Error::TOO_FEW_MEMBERS)
     } else {
         Err(Error::new(Code::FailedPrecondition, refusal.to_string()))
     }

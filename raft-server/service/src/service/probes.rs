@@ -130,11 +130,8 @@ impl Services {
             Check::Live | Check::SerializableRead => self.health(true, &ALL_ALARMS).await,
             Check::DataCorruption => self.health(true, &["NOSPACE"]).await,
             Check::LinearizableRead => self.health(false, &ALL_ALARMS).await,
-            Check::NonLearner => {
-                let node = &self.0.config.node;
-                let is_learner = self.0.membership.borrow().membership.learners.contains(node);
-                if is_learner { Err("this member is a learner".to_owned()) } else { Ok(()) }
-            }
+            Check::NonLearner if self.is_learner() => Err("this member is a learner".to_owned()),
+            Check::NonLearner => Ok(()),
             Check::Health { is_serializable, excludes } => {
                 let alarms = ALL_ALARMS.into_iter().zip(excludes);
                 let excluded: Vec<_> = alarms.filter_map(|(it, is)| is.then_some(it)).collect();

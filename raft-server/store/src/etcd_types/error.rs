@@ -85,6 +85,7 @@ errors! {
     NOT_LEADER: FailedPrecondition, "not leader";
     BAD_TRANSFEREE: FailedPrecondition, "bad leader transferee";
     PEER_URLS_EXIST: FailedPrecondition, "Peer URLs already exists";
+    TOO_FEW_MEMBERS: FailedPrecondition, "re-configuration failed due to not enough started members";
     NOT_A_LEARNER: FailedPrecondition, "can only promote a learner member";
     LEARNER_LAGS: FailedPrecondition, "can only promote a learner member which is in sync with leader";
     ROOT_USER_MISSING: FailedPrecondition, "root user does not exist";
