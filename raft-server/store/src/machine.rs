@@ -24,6 +24,7 @@ use crate::etcd_types::store::output;
 use crate::etcd_types::{Error, store};
 use crate::format::layout::State;
 use crate::format::version4::Version4;
+use crate::format::version5::Version5;
 use crate::maintenance::counter::CHANGES_PER_TALLY;
 use crate::maintenance::digests::Digests;
 use crate::maintenance::threads::Maintenance;
@@ -157,7 +158,10 @@ impl KvStateMachine {
 
     fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
         if bytes.first() == Some(&etcd_types::VERSION) {
-            return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
+            return self.apply_etcd(id, bytes, &Rules::V3).map_err(ApplyError::Storage);
+        }
+        if let Some(Version5(command)) = Version5::decode(bytes) {
+            return self.apply_etcd(id, &command, &Rules::V5).map_err(ApplyError::Storage);
         }
         match Version4::decode(bytes) {
             Some(Version4::Skip(revisions)) => {
@@ -182,7 +186,7 @@ impl KvStateMachine {
             // Nodes of another release can apply this command. If this node skipped it, its state
             // would differ from theirs.
             Err(FormatError::Version { found, .. }) => {
-                let error = FormatError::Version { found, supported: Version4::VERSION };
+                let error = FormatError::Version { found, supported: Version5::VERSION };
                 return Err(ApplyError::Unsupported { reason: error.to_string() });
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
@@ -211,7 +215,12 @@ impl KvStateMachine {
         Ok(())
     }
 
-    fn apply_version3(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, StorageFailure> {
+    fn apply_etcd(
+        &mut self,
+        id: LogId,
+        bytes: &Bytes,
+        rules: &'static Rules,
+    ) -> Result<Bytes, StorageFailure> {
         self.upgrade()?;
         let command = store::Command::from_bytes(bytes).unwrap_or_default();
         let requests_digest = matches!(command.op, Some(Op::Check(_)));
@@ -223,8 +232,7 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.store.apply_command(rules, id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command, &Rules::V3)
-                .map(|it| self.store.etcd_output(it))
+            etcd::apply(&mut self.store, id, command, rules).map(|it| self.store.etcd_output(it))
         };
         if requests_digest && output.is_ok() {
             self.digests.begin(&self.store.database, id.index);
@@ -252,7 +260,7 @@ impl KvStateMachine {
             return Ok(output);
         }
         // A failure is kept too: an earlier attempt that is later in the log must have no effect.
-        let output = self.apply_version3(id, command)?;
+        let output = self.apply_etcd(id, command, &Rules::V3)?;
         let revision = self.store.state.revision;
         self.store.sessions.keep_output(session, id.index, &output, revision, &Rules::V2);
         Ok(output)

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
 use raft_server_protocol::commands;
-use raft_server_store::Version4;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{
     LeaseRequest, NameRequest, Permission, PutRequest, RoleGrantPermissionRequest, UserAddRequest,
@@ -16,6 +15,7 @@ use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::store::{Account, AuthChange, Command, Expire, Lease, Output};
+use raft_server_store::{Version4, Version5};
 
 use super::store::{self, Store};
 
@@ -39,6 +39,13 @@ impl Log {
 
     fn run(&mut self, op: Op) -> Result<Output, Error> {
         self.run_as(None, op)
+    }
+
+    fn run_in_version5(&mut self, account: Option<&Account>, op: Op) -> Result<Output, Error> {
+        self.1 += 1;
+        let command = Version5(Command { account: account.cloned(), op: Some(op) }.to_bytes());
+        let id = LogId::new(Term(1), LogIndex(self.1));
+        Output::from_bytes(&self.0.machine().apply(id, &command.encode()).unwrap())
     }
 
     /// Returns the index of the grant.
@@ -147,6 +154,37 @@ fn rights_are_checked_when_a_command_is_applied() {
     let change = UserChangePasswordRequest { name: "root".into(), ..Default::default() };
     log.run_as(Some(&root), auth(Change::ChangePassword(change))).unwrap();
     assert_eq!(log.run_as(Some(&root), put("a", 0)), Err(Error::INVALID_TOKEN));
+}
+
+/// Release 0.1.2 counts every change, and must agree with this one about each command that it can apply.
+#[test]
+fn auth_revision_rises_as_in_etcd_only_in_version_5() {
+    let grant = UserGrantRoleRequest { user: "root".into(), role: "root".into() };
+    let [off, on] = [false, true].map(Change::SetEnabled);
+    let changes = [off.clone(), Change::GrantRole(grant), on.clone(), on, off];
+    for (is_version5, expected) in [(false, [4, 5, 6, 7, 8]), (true, [3, 3, 3, 3, 4])] {
+        let mut log = Log::new();
+        let root = log.add_user("root", "root");
+        let revisions = changes.clone().map(|change| {
+            let run = if is_version5 { Log::run_in_version5 } else { Log::run_as };
+            run(&mut log, Some(&root), auth(change)).unwrap();
+            log.0.machine().reader().tables(|tables| tables.users.revision)
+        });
+        assert_eq!(revisions, expected);
+    }
+}
+
+#[test]
+fn user_who_may_not_write_gets_a_lease_only_in_version_5_and_revokes_none() {
+    let mut log = Log::new();
+    let (_, web) = (log.add_user("root", "root"), log.add_user("web", "app"));
+    log.run(auth(Change::SetEnabled(true))).unwrap();
+    let grant = || Op::Grant(Lease { id: 7, ttl: 5, ..Default::default() });
+    assert_eq!(log.run_as(Some(&web), grant()), Err(Error::PERMISSION_DENIED));
+    assert_eq!(log.run_in_version5(None, grant()), Err(Error::USER_EMPTY));
+    log.run_in_version5(Some(&web), grant()).unwrap();
+    let revoke = Op::Revoke(LeaseRequest { id: 7 });
+    assert_eq!(log.run_in_version5(Some(&web), revoke), Err(Error::PERMISSION_DENIED));
 }
 
 /// The check skips the keys of each interval that the user may write.

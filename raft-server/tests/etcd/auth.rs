@@ -57,6 +57,35 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
     assert_eq!(read(&test, "app/a"), 401);
 }
 
+/// Another issuer of tokens can read the revision only before.
+#[test]
+fn enabling_keeps_the_auth_revision_and_cancels_the_watches_without_a_user() {
+    let nodes = Nodes::started(1);
+    let revision = || nodes.ok(1, "auth/status", &json!({}))["authRevision"].clone();
+    let keeps_revision = |path: &str, body: Value| {
+        let before = revision();
+        nodes.ok(1, path, &body);
+        revision() == before
+    };
+    // The members have agreed on the rules once this counts as no change.
+    until_true(|| keeps_revision("auth/disable", json!({})), || nodes.cluster.log(1));
+    for name in ["root", "guest"] {
+        assert!(!keeps_revision("auth/user/add", json!({ "name": name, "password": name })));
+    }
+    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    let mut watch = nodes.watch(1, &json!({ "key": bytes("a") }));
+    nodes.put(1, "a", "");
+    assert!(watch.next()["result"]["events"].is_array());
+    assert!(keeps_revision("auth/enable", json!({})));
+    nodes.ok_as(1, &nodes.log_in("root"), "kv/put", &json!({ "key": bytes("a") }));
+    assert_eq!(watch.next()["result"]["canceled"], true);
+
+    let guest = nodes.log_in("guest");
+    nodes.ok_as(1, &guest, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    let renewed = nodes.ok_as(1, &guest, "lease/keepalive", &json!({ "ID": 7 }));
+    assert_eq!(renewed["result"]["TTL"], "600");
+}
+
 #[test]
 fn emptied_password_locks_the_account_and_user_without_a_password_never_gets_one() {
     let nodes = Nodes::started(2);

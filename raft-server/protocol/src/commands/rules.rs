@@ -71,6 +71,10 @@ impl Rules {
         ..Self::V2
     };
 
+    /// The same bounds, for operations of etcd's API that follow etcd in rights and in the auth revision.
+    #[doc(hidden)]
+    pub const V5: Self = Self { version: 5, ..Self::V3 };
+
     /// What a version takes up in a response or in memory in addition to its key and value.
     const OVERHEAD_BYTES: u64 = 32;
 

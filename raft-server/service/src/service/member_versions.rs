@@ -11,7 +11,7 @@ use raft_core::ports::NotSent;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
-use raft_server_store::{COMMAND_RULES, Version4};
+use raft_server_store::{COMMAND_RULES, Version4, Version5};
 use tokio::time::timeout;
 
 use super::state::Services;
@@ -41,9 +41,18 @@ impl Services {
             || self.is_version4_agreed()
     }
 
+    /// Whether the members have agreed on version 5. Nobody is asked: a cluster without the record may return to 0.1.2.
+    pub(super) fn is_version5_agreed(&self) -> bool {
+        self.is_agreed(Version5::VERSION)
+    }
+
     fn is_version4_agreed(&self) -> bool {
+        self.is_agreed(Version4::VERSION)
+    }
+
+    fn is_agreed(&self, version: u8) -> bool {
         let agreed = self.0.node.history_now().agreements.remove(COMMAND_RULES);
-        agreed.is_some_and(|it| it.version >= Version4::VERSION.into())
+        agreed.is_some_and(|it| it.version >= version.into())
     }
 
     /// Asks in advance, because a command is repeated when a member has just failed. And asks again, because a member

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use raft_server_protocol::commands::SessionSerial;
 use raft_server_protocol::space::SpaceUse;
-use raft_server_store::Version4;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Account, Command, Output};
 use raft_server_store::etcd_types::{Error, REQUEST_BYTES_MAX};
+use raft_server_store::{Version4, Version5};
 
 use super::proposer::{Proposal, Retry};
 use super::state::Services;
@@ -14,7 +14,12 @@ use super::state::Services;
 impl Services {
     /// Applies an operation at most once.
     pub(super) async fn propose(&self, account: Option<Account>, op: Op) -> Result<Output, Error> {
-        let proposal = self.proposal(account, op)?;
+        // Version 5 has other rules only for these.
+        let differs = matches!((&op, &account), (Op::Auth(_), _) | (Op::Grant(_), Some(_)));
+        let mut proposal = self.proposal(account, op)?;
+        if differs && self.is_version5_agreed() {
+            proposal.command = Version5(proposal.command).encode();
+        }
         Output::from_bytes(&self.propose_with(&proposal, Retry::WhileRefused).await?.output)
     }
 
@@ -32,7 +37,8 @@ impl Services {
 
     /// Proposes the command of a follower, if the disk has space for it.
     pub(super) async fn propose_as_leader(&self, command: Bytes) -> Result<Bytes, Error> {
-        let op = Command::from_bytes(&command).and_then(|command| command.op);
+        let inner = Version5::decode(&command).map_or_else(|| command.clone(), |it| it.0);
+        let op = Command::from_bytes(&inner).and_then(|command| command.op);
         let space_use = op.map_or(SpaceUse::Writes, |op| op.space_use());
         if !self.leads() {
             return Err(Error::NO_LEADER);

@@ -23,13 +23,21 @@ impl Grants {
             Op::Put(put) => self.permit_put(put),
             Op::DeleteRange(delete) => self.permit_delete(delete),
             Op::Txn(txn) => self.permit_txn(txn),
-            Op::Grant(_) | Op::Revoke(_) => self.require(Right::WriteSome),
+            Op::Grant(_) => self.permit_holding_leases(),
+            Op::Revoke(_) => self.require(Right::WriteSome),
             Op::Compact(_) => self.permit_administration("compact the history of the store"),
             Op::Alarm(_) => self.permit_administration("change alarms"),
             Op::Check(_) | Op::Differs(_) => self.permit_administration("check for corruption"),
             Op::Auth(_) => self.permit_administration("change users and roles"),
             Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_) | Op::Checked(_) => Ok(()),
         }
+    }
+
+    /// Checks that the client may grant and renew leases. Every user may, as in etcd, so only the roles in the
+    /// configuration decide.
+    #[doc(hidden)]
+    pub fn permit_holding_leases(&self) -> Result<(), Denied> {
+        self.with_user(None).require(Right::WriteSome)
     }
 
     /// Both branches count, and a comparison reads its keys.

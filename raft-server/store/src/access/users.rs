@@ -24,7 +24,7 @@ pub const LOCKED: &str = "!";
 #[doc(hidden)]
 pub struct Users {
     pub is_enabled: bool,
-    /// Rises with every change.
+    /// Rises with every change of users and roles. It may stay the same when `is_enabled` is set.
     pub revision: u64,
     pub users: BTreeMap<String, User>,
     pub roles: BTreeMap<String, Role>,
@@ -73,6 +73,18 @@ impl Users {
                 let rights = before.remove(&user.roles).unwrap_or_else(|| self.rights_of(user));
                 self.rights.insert(user.roles.clone(), rights);
             }
+        }
+    }
+
+    /// Whether etcd raises its revision for a change. A token that another issuer signs before authentication is
+    /// enabled must be valid afterwards.
+    pub(crate) fn counts_in_etcd(&self, change: &Change) -> bool {
+        if let Change::SetEnabled(enables) = change {
+            self.is_enabled && !*enables
+        } else if let Change::GrantRole(grant) = change {
+            self.users.get(&grant.user).is_none_or(|user| !user.roles.contains(&grant.role))
+        } else {
+            true
         }
     }
 

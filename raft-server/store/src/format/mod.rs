@@ -5,3 +5,4 @@ pub(crate) mod record_keys;
 pub(crate) mod sample;
 pub(crate) mod total;
 pub(crate) mod version4;
+pub(crate) mod version5;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{Stream, StreamExt};
-use raft_server_store::access::Right;
+use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::{
     Empty, HeaderResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
     LeaseLeasesResponse, LeaseRequest, LeaseStatus, LeaseTimeToLiveRequest,
@@ -209,7 +209,7 @@ impl Services {
     ) -> Result<LeaseKeepAliveResponse, Error> {
         self.prepare_store().await?;
         let caller = logged_in.get().map_or(caller, |(caller, _)| caller);
-        let authorized = self.permit(caller, |grants| grants.require(Right::WriteSome)).await?;
+        let authorized = self.permit(caller, Grants::permit_holding_leases).await?;
         let (_, budget) = logged_in.get_or_init(|| {
             let identity = caller.identity(authorized.account.as_ref());
             (caller.logged_in(&authorized), self.0.budgets.keep_alives.of(&identity))

@@ -49,7 +49,8 @@ impl Watches {
 
     /// Cancels the watches whose keys the caller may no longer read, if users or roles have changed.
     pub(super) fn check_rights(&mut self) {
-        let revision = Some(self.services.0.reader.tables(|tables| tables.users.revision));
+        let reader = &self.services.0.reader;
+        let revision = Some(reader.tables(|it| (it.users.revision, it.users.is_enabled)));
         if std::mem::replace(&mut self.auth_revision, revision) == revision {
             return;
         }

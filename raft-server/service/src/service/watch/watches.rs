@@ -41,8 +41,9 @@ pub(super) struct Watches {
     pub(super) services: Services,
     pub(super) caller: Caller,
     pub(super) authorized: Authorized,
-    /// The revision of the users at which the rights of all watches were checked.
-    pub(super) auth_revision: Option<u64>,
+    /// The revision of the users at which the rights of all watches were checked, and whether authentication was
+    /// enabled: enabling it may keep the revision.
+    pub(super) auth_revision: Option<(u64, bool)>,
     /// Budgets of its identity.
     pub(super) budget: Arc<Budget>,
     pub(super) large_revisions: Arc<Budget>,

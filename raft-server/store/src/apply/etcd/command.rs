@@ -5,7 +5,7 @@ use raft_server_protocol::commands::{Revision, Rules};
 use raft_server_protocol::space::SpaceUse;
 
 use super::{keys, leases};
-use crate::access::Grants;
+use crate::access::{Grants, Right};
 use crate::apply::executor::Executor;
 use crate::apply::store::Store;
 use crate::error::{CallError, ReadError};
@@ -24,7 +24,7 @@ pub(crate) fn apply(
 ) -> Result<Option<Outcome>, ReadError> {
     let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
     let applied = op.ok_or_else(malformed).and_then(|op| {
-        let grants = admit(store, account.as_ref(), &op)?;
+        let grants = admit(store, account.as_ref(), &op, rules)?;
         apply_op(store, id, op, &grants, rules)
     });
     match applied {
@@ -35,7 +35,12 @@ pub(crate) fn apply(
 }
 
 /// Checks rights and alarms. Both may have changed since the command was proposed.
-fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, CallError> {
+fn admit(
+    store: &Store,
+    account: Option<&Account>,
+    op: &Op,
+    rules: &Rules,
+) -> Result<Grants, CallError> {
     let tables = store.database.tables();
     if matches!(op, Op::Begin(_) | Op::Publish(_) | Op::Login(_) | Op::Check(_) | Op::Differs(_)) {
         return Ok(Grants::of_user(None));
@@ -48,6 +53,9 @@ fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, Ca
     }
     let grants = Grants::of_user(tables.users.rights(account)?);
     grants.permit_command(op).map_err(Error::from)?;
+    if matches!(op, Op::Grant(_)) && rules.version < Rules::V5.version {
+        grants.require(Right::WriteSome).map_err(Error::from)?;
+    }
     if tables.has_alarm(AlarmType::Corrupt) && !matches!(op, Op::Alarm(_) | Op::Auth(_)) {
         return Err(Error::CORRUPT.into());
     }
@@ -106,7 +114,7 @@ fn apply_op(
         Op::Alarm(request) => return Ok(Some(Outcome::Alarm(store.change_alarm(&request)))),
         Op::Login(login) => store.log_in(&login)?,
         Op::Auth(auth) => {
-            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id)?;
+            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id, rules)?;
         }
     }
     Ok(None)

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use raft_core::LogId;
+use raft_server_protocol::commands::Rules;
 use raft_server_protocol::settings::Retention;
 use tokio::time::Instant;
 
@@ -108,7 +109,12 @@ impl Store {
         Ok(())
     }
 
-    pub(super) fn change_users(&mut self, mut change: Change, id: LogId) -> Result<(), CallError> {
+    pub(super) fn change_users(
+        &mut self,
+        mut change: Change,
+        id: LogId,
+        rules: &Rules,
+    ) -> Result<(), CallError> {
         // A slice of the command would keep a whole message of the leader in memory.
         if let Change::GrantPermission(grant) = &mut change
             && let Some(permission) = &mut grant.perm
@@ -117,7 +123,12 @@ impl Store {
             permission.range_end = Bytes::copy_from_slice(&permission.range_end);
         }
         let mut users = self.database.tables().users.clone();
+        let is_counted = rules.version < Rules::V5.version || users.counts_in_etcd(&change);
+        let revision = users.revision;
         let changed = users.change(change, id.index)?;
+        if !is_counted {
+            users.revision = revision;
+        }
         self.set_users(users, (&changed.users, changed.role.as_slice()), id)
     }
 
