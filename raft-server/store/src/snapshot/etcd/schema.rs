@@ -4,6 +4,7 @@
 //! | --- | --- | --- |
 //! | `key` | a [`Position`], then `t` for a deletion | `KeyValue`; that of a deletion has only the key |
 //! | `meta` | `scheduledCompactRev`, `finishedCompactRev` | the position of the last compaction that has begun, and ended |
+//! | `meta` | `storageVersion` | text such as `3.7.0`, since release 3.6 |
 //! | `lease` | the id | [`Lease`] |
 //! | `auth` | `authEnabled`; `authRevision` | one byte; a number that begins at 1 |
 //! | `authUsers`, `authRoles` | the name | [`User`]; `Role`, as in this store |
@@ -28,6 +29,8 @@ pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_
 
 /// Ascending.
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
+/// It sorts after those of the compactions.
+pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";
 pub(super) const AUTH_REVISION: &[u8] = b"authRevision";
 

@@ -172,6 +172,15 @@ fn imported_store_is_the_exported_one() {
     }
 }
 
+/// `etcdutl snapshot status` prints it. A page has each value directly after its key.
+#[test]
+fn export_names_the_storage_version() {
+    let mut store = TestStore::new();
+    store.put("a", "1");
+    let record = b"storageVersion3.7.0";
+    assert!(exported(&store.reader()).windows(record.len()).any(|it| it == record));
+}
+
 fn temporary_directories(reader: &KvReader) -> usize {
     let database = reader.database();
     let entries = database.directory().path().parent().map(Path::read_dir).unwrap().unwrap();
