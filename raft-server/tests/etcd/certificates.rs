@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft_server::kv::messages::Code;
 use raft_server::kv::messages::etcd::{AlarmRequest, Empty};
-use raft_server_etcd_client::methods::{ALARM, DEFRAGMENT, STATUS};
+use raft_server_etcd_client::methods::{ALARM, AUTH_STATUS, DEFRAGMENT, STATUS};
 use raft_transport_quic::tls::issuer::{Issued, Template, revocation_list};
 use rustls::{ClientConnection, StreamOwned, SupportedProtocolVersion, version};
 
@@ -128,13 +128,19 @@ fn common_name_is_the_user_in_grpc_and_not_in_json() {
     port.enable_users();
     assert_eq!(port.codes("root"), [Code::Ok; 3]);
     assert_eq!(port.codes("test"), [Code::Ok, Code::PermissionDenied, Code::PermissionDenied]);
-    assert_eq!(port.codes("stranger")[0], Code::PermissionDenied);
-    // `etcdctl endpoint health` and `endpoint status` need no user.
-    runtime().block_on(async {
-        let client = port.nodes.connect_with_tls(Some("stranger")).await.unwrap();
-        client.call(STATUS, &Empty {}).await.unwrap();
-        client.call(ALARM, &AlarmRequest::default()).await.unwrap();
-    });
+    let unnamed = Template::new("").host_name("app.example").serial(5).years(2020, 2100);
+    let unnamed = unnamed.signed_by(&port.authority).unwrap();
+    write_certificate(&port.nodes.cluster.path("unnamed"), &unnamed);
+    for name in ["stranger", "unnamed"] {
+        assert_eq!(port.codes(name), [Code::PermissionDenied; 3]);
+        // `etcdctl endpoint health`, `endpoint status` and `auth status` need no user.
+        runtime().block_on(async {
+            let client = port.nodes.connect_with_tls(Some(name)).await.unwrap();
+            client.call(STATUS, &Empty {}).await.unwrap();
+            client.call(ALARM, &AlarmRequest::default()).await.unwrap();
+            client.call(AUTH_STATUS, &Empty {}).await.unwrap();
+        });
+    }
     let call = |path, token, body| {
         port.secure(Some("root"), &version::TLS12, &json_call(path, token, body))
     };

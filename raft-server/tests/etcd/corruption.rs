@@ -2,11 +2,12 @@
 
 use raft_core::NodeId;
 use raft_core::ports::StateMachine;
-use raft_server::kv::messages::etcd::PutRequest;
+use raft_server::kv::messages::etcd::{self, AlarmRequest, PutRequest};
 use raft_server::kv::messages::store::Command;
 use raft_server::kv::messages::store::command::Op;
 use raft_server::kv::protocol::{Consistency, MemberChange};
 use raft_server::kv::state_machine::{KeyRange, KvOptions, KvStateMachine, RangeRequest};
+use raft_server_etcd_client::methods::{ALARM, RANGE};
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, bytes};
@@ -82,6 +83,14 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
     }
     nodes.put(1, "b", "");
     runtime().block_on(async {
+        // The calls of `etcdctl endpoint health`, and then that of `alarm list`.
+        let healthy = nodes.connect().await;
+        let probe = etcd::RangeRequest { key: "health".into(), ..Default::default() };
+        healthy.call(RANGE, &probe).await.unwrap();
+        for expected in [0, 1] {
+            let listed = healthy.call(ALARM, &AlarmRequest::default()).await.unwrap();
+            assert_eq!(listed.alarms.len(), expected);
+        }
         let (client, third) = (nodes.cluster.client(), &nodes.cluster.endpoints()[2]);
         let problem = client.status_of(third).await.unwrap().problem.unwrap();
         assert!(problem.contains("CORRUPT"), "{problem}");

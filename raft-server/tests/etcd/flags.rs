@@ -153,7 +153,7 @@ impl Members {
         assert_eq!(found["kvs"][0]["value"], bytes(value));
     }
 
-    /// Waits until each of these voters lists all of them. The leader lists a change before the others have it.
+    /// Waits until each of these voters lists all of them. The leader learns first that a change is committed.
     fn until_voters(&self, voters: &[usize]) {
         voters.iter().for_each(|&at| self.until_listed(at, voters));
     }

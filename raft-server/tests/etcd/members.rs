@@ -61,6 +61,18 @@ fn change_that_would_cost_the_quorum_is_refused_at_both_ports_unless_it_is_force
 }
 
 #[test]
+fn first_read_of_a_cluster_needs_no_quorum_if_it_is_serializable() {
+    let mut nodes = Nodes::new(2, PLAIN);
+    nodes.cluster.start_all();
+    nodes.wait_until_open(1);
+    let listed = || nodes.ok(1, "cluster/member/list", &json!({}));
+    until_true(|| listed()["members"][1]["clientURLs"].is_array(), || listed().to_string());
+    nodes.cluster.kill(2);
+    let read = nodes.ok(1, "kv/range", &json!({ "key": bytes("a"), "serializable": true }));
+    assert!(read["kvs"].is_null(), "{read}");
+}
+
+#[test]
 fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
     let nodes = Nodes::started(3);
     let leader = nodes.leader();

@@ -9,6 +9,22 @@ fn txn(nodes: &Nodes, ops: &[&Value]) -> (u16, Value) {
     nodes.post(1, "kv/txn", &json!({ "success": ops }))
 }
 
+#[test]
+fn hash_of_a_revision_stays_the_same_after_a_compaction_at_that_revision() {
+    let nodes = Nodes::started(1);
+    for value in ["1", "2", "3"] {
+        nodes.put(1, "a", value);
+    }
+    let hashed = |revision: u64| {
+        let response = nodes.ok(1, "maintenance/hashkv", &json!({ "revision": revision }));
+        [response["hash"].clone(), response["compact_revision"].clone()]
+    };
+    let before = hashed(3);
+    nodes.ok(1, "kv/compaction", &json!({ "revision": 3, "physical": true }));
+    assert_eq!(hashed(3), before);
+    assert_eq!(hashed(4)[1], "3");
+}
+
 /// Programs replace all keys in this way.
 #[test]
 fn put_within_a_deletion_with_an_open_end_is_applied_in_its_order() {

@@ -20,7 +20,6 @@ class Difference(NamedTuple):
 
 
 ERROR_TEXTS = r'(?<="code":3,)"message":.*'
-AUTH_REVISION = r'"authRevision":"\d+"'
 
 PERMITTED = {
     "sort-ties": Difference("etcd's sort is not stable"),
@@ -41,7 +40,6 @@ PERMITTED = {
         r"Method Not Allowed\n405",
     ),
     "first-error": Difference("of a transaction with two mistakes, etcd 3.7 may name another than earlier releases"),
-    "auth-revision": Difference("enabling authentication counts as a change", AUTH_REVISION, AUTH_REVISION),
     "quota": Difference("there is no quota unless one is set", r'"dbSizeQuota":"?\d+"?,', ""),
     "decoder-text": Difference(
         "for a body that does not decode, etcd passes on a text of Go's libraries, which names types of Go",

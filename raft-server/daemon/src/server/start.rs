@@ -10,7 +10,7 @@ use raft_server_node::{NodeBuilder, NodeHandle, Origin};
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
-use raft_server_store::{COMMAND_RULES, KvReader, Version4};
+use raft_server_store::{COMMAND_RULES, KvReader, Version5};
 use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use raft_transport_quic::{QuicConfig, QuicTransport};
 use tokio::task::JoinSet;
@@ -224,7 +224,7 @@ fn configure(
         .map_err(|error| Failure::new(Exit::Config, error))?;
     let peers = config.members.iter().map(|it| PeerAddress::new(NodeId(it.id), it.peer.clone()));
     let mut builder = builder
-        .supports(COMMAND_RULES, Version4::VERSION.into())
+        .supports(COMMAND_RULES, Version5::VERSION.into())
         .allow_rollback(config.allows_rollback);
     if let Some(token) = &config.cluster_token {
         builder = builder.token(token);

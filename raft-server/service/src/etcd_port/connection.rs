@@ -118,7 +118,7 @@ pub(super) async fn serve(
         Err(reason) => return log_refusal(&port, from, &reason),
     };
     let mut caller = Caller::new(grants, from.ip(), true);
-    if port.config.client_names == ClientNames::CommonName {
+    if port.config.client_names == ClientNames::CommonName && !chain.is_empty() {
         caller = caller.with_common_name();
     }
     let peer = Peer::new(Arc::clone(&port), caller, false);

@@ -98,7 +98,8 @@ impl Services {
         _: Empty,
     ) -> Result<AuthStatusResponse, Error> {
         self.prepare_read(false).await?;
-        if let Some(refusal) = self.authorize(caller).err().filter(|it| *it != Error::USER_EMPTY) {
+        let has_no_user = |it: &Error| [Error::USER_EMPTY, Error::PERMISSION_DENIED].contains(it);
+        if let Some(refusal) = self.authorize(caller).err().filter(|it| !has_no_user(it)) {
             return Err(refusal);
         }
         let (enabled, auth_revision) =

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -32,6 +34,8 @@ pub struct Caller {
     login: Option<Account>,
     /// Of its connection.
     budget: Option<Arc<ConnectionBudget>>,
+    /// Whether its connection has read the key `health`, and has not listed the alarms since.
+    is_checking_health: Option<Arc<AtomicBool>>,
     /// In which its ranges wait for room.
     range_class: Class,
 }
@@ -41,7 +45,7 @@ pub struct Caller {
 enum Naming {
     /// It must be that of a user.
     Uri,
-    /// It is that of a user, or else only permits reading the state of a member.
+    /// It is that of a user. Any other one, or none, only permits reading the state of a member.
     CommonName,
     /// It names no user.
     Ignored,
@@ -69,6 +73,7 @@ impl Caller {
             signed_token: None,
             login: None,
             budget: None,
+            is_checking_health: None,
             range_class: Class::Range,
         }
     }
@@ -80,7 +85,7 @@ impl Caller {
         Self { token: Some(digest_of(token)), signed_token, login: None, ..self.clone() }
     }
 
-    /// The same client, whose name is the common name of its certificate.
+    /// The same client, which has a verified certificate and is named by the common name in that, if there is one.
     pub(crate) fn with_common_name(self) -> Self {
         Self { naming: Naming::CommonName, ..self }
     }
@@ -90,9 +95,22 @@ impl Caller {
         Self { naming: Naming::Ignored, ..self }
     }
 
-    /// The same client with calls that wait for room for their responses.
+    /// The same client on one connection, whose calls wait for room for their responses.
     pub(crate) fn with_budget(self, budget: Arc<ConnectionBudget>) -> Self {
-        Self { budget: Some(budget), ..self }
+        Self { budget: Some(budget), is_checking_health: Some(Arc::default()), ..self }
+    }
+
+    /// Notes a read of a key. `etcdctl endpoint health` reads the key `health`, and then lists the alarms with the same
+    /// request as `alarm list` and `alarm disarm`. Only that read tells the commands apart.
+    pub(super) fn note_read(&self, key: &[u8]) {
+        if let Some(is_checking) = self.is_checking_health.as_ref().filter(|_| key == b"health") {
+            is_checking.store(true, Relaxed);
+        }
+    }
+
+    /// Whether a list of the alarms is the second call of a health check. This ends the check.
+    pub(super) fn end_health_check(&self) -> bool {
+        self.is_checking_health.as_ref().is_some_and(|it| it.swap(false, Relaxed))
     }
 
     /// The same client in a call that passes its ranges on as responses of a stream.
@@ -162,8 +180,7 @@ impl Services {
     /// Checks that a caller may read the status and the alarms. As in etcd, a common name needs no user for that:
     /// `etcdctl endpoint health` runs with such certificates.
     pub(super) async fn permit_health_check(&self, caller: &Caller) -> Result<(), Error> {
-        let is_named = caller.naming == Naming::CommonName && caller.grants.certificate().is_some();
-        if is_named && caller.token.is_none() {
+        if caller.naming == Naming::CommonName && caller.token.is_none() {
             return self.until_replayed().await;
         }
         self.permit(caller, |_| Ok(())).await.map(drop)
@@ -220,6 +237,9 @@ impl Services {
                 }
                 (None, Some(name)) => {
                     Some(tables.users.account(name).ok_or(Error::PERMISSION_DENIED)?)
+                }
+                (None, None) if caller.naming == Naming::CommonName => {
+                    return Err(Error::PERMISSION_DENIED);
                 }
                 (None, None) => None,
             };

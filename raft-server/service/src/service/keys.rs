@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use prost::Message;
-use raft_server_protocol::commands::SessionSerial;
+use raft_server_protocol::commands::{Revision, SessionSerial};
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
@@ -55,7 +55,8 @@ impl Services {
     ) -> Result<(RangeResponse, Option<RangeParts>), Error> {
         timing::note_key(&request.key);
         check_range(&request)?;
-        self.prepare_read(request.serializable).await?;
+        caller.note_read(&request.key);
+        self.prepare_read_of_keys(request.serializable).await?;
         let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
         let authorized = self.permit(caller, may_read).await?;
         let mut room = Room::in_class(caller, caller.range_class());
@@ -150,7 +151,7 @@ impl Services {
     ) -> Result<TxnResponse, Error> {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
-        self.prepare_read(is_serializable).await?;
+        self.prepare_read_of_keys(is_serializable).await?;
         let read = || async {
             let (reads, request) = (CommandReads::of_txn(&request), request.clone());
             // It has no turns, so a long one must not take a thread of the short ranges.
@@ -201,6 +202,19 @@ impl Services {
             return passed.inspect(|()| timing::enter(Stage::Read));
         }
         timing::enter(Stage::Read);
+        self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
+    }
+
+    /// The same for a read of keys. Raising a new store to revision 1 needs a quorum, which a serializable read must
+    /// not. Without one the store is read at revision 0, so that a watch from the next revision misses nothing.
+    async fn prepare_read_of_keys(&self, is_serializable: bool) -> Result<(), Error> {
+        let reader = &self.0.reader;
+        if !(is_serializable && reader.is_upgraded() && reader.revision() == Revision::ZERO) {
+            return self.prepare_read(is_serializable).await;
+        }
+        self.until_replayed().await?;
+        // The future is large, and only the first reads need it.
+        let _ = Box::pin(timeout(self.election_timeout(), self.prepare_store())).await;
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }
 

@@ -2,7 +2,7 @@
 
 use raft_core::{NodeId, Refusal};
 use raft_server_node::TransferError;
-use raft_server_protocol::commands::{QueryResultBody, Revision};
+use raft_server_protocol::commands::{HashResult, QueryResultBody, Revision};
 use raft_server_store::CallError;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::{
@@ -53,7 +53,9 @@ impl Services {
         if request.action() == AlarmAction::Get {
             self.prepare_read(false).await?;
             self.permit_health_check(caller).await?;
-            let mut alarms = self.all_alarms();
+            // Any alarm fails a health check, so that gets only the alarms that concern this member.
+            let mut alarms =
+                if caller.end_health_check() { self.alarms() } else { self.all_alarms() };
             alarms.retain(|it| request.alarm() == AlarmType::None || it.alarm == request.alarm);
             return Ok(AlarmResponse { header: self.header(), alarms });
         }
@@ -90,7 +92,17 @@ impl Services {
         self.prepare_read(true).await?;
         self.permit_administration(caller, "hash the store").await?;
         let revision = revision_of(request.revision);
-        let result = self.read(ReadKind::LongRange, move |reader, _| reader.hash(revision)).await?;
+        if revision.is_some() {
+            // Another member may have served the write or the compaction. Without a quorum this one hashes what it has.
+            let _ = timeout(self.election_timeout(), self.read_barrier()).await;
+        }
+        let mut result =
+            self.read(ReadKind::LongRange, move |reader, _| reader.hash(revision)).await?;
+        if revision.is_some()
+            && let QueryResultBody::Hash(hash) = &mut result.body
+        {
+            *hash = self.hash_before_compaction(*hash);
+        }
         match result.body {
             QueryResultBody::Hash(hash) => Ok(HashResponse {
                 header: self.header_at(result.revision.field()),
@@ -102,6 +114,17 @@ impl Services {
             QueryResultBody::Refused(refusal) => Err(CallError::from(refusal).into()),
             QueryResultBody::Range(_) => Err(other_outcome()),
         }
+    }
+
+    /// A compaction leaves no history below its revision to hash. So etcd responds for that revision with the hash and
+    /// the compact revision from before the compaction, until it restarts. This member does if it was asked before.
+    fn hash_before_compaction(&self, current: HashResult) -> HashResult {
+        if current.compact_revision < current.revision {
+            self.0.last_hash.send_replace(Some(current));
+            return current;
+        }
+        let last = *self.0.last_hash.borrow();
+        last.filter(|it| it.revision == current.revision).unwrap_or(current)
     }
 
     /// Transfers the leadership of this member.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_core::{NodeId, RoleKind};
 use raft_server_node::{MembershipInForce, NodeHandle};
-use raft_server_protocol::commands::Revision;
+use raft_server_protocol::commands::{HashResult, Revision};
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::ResponseHeader;
 use raft_server_store::{CallError, KvReader, Waiting};
@@ -71,6 +71,8 @@ pub(super) struct State {
     pub(super) renewals: Renewals,
     /// The members that have confirmed that they support commands of version 4.
     pub(super) with_version4: watch::Sender<Vec<NodeId>>,
+    /// The last hash of a named revision that was later than the compact revision.
+    pub(super) last_hash: watch::Sender<Option<HashResult>>,
     pub(super) passwords: Passwords,
     pub(super) membership: watch::Receiver<MembershipInForce>,
 }
@@ -158,6 +160,7 @@ impl Services {
             hub: Hub::default(),
             is_leader_silent: watch::Sender::new(false),
             with_version4: watch::Sender::default(),
+            last_hash: watch::Sender::default(),
             clock: LeaseClock::default(),
             passwords: Passwords::new(threads.clone()),
             membership: node.membership(),
