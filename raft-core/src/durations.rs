@@ -1,5 +1,6 @@
-//! Reads durations from text, for the flags, settings and scenario files of all programs. Not part of the public API.
+//! Durations as text, for the flags, settings, logs and scenario files of all programs. Not part of the public API.
 
+use core::fmt;
 use core::time::Duration;
 
 /// What [`parse`] accepts, for error messages.
@@ -34,6 +35,16 @@ pub fn parse_or_seconds(text: &str) -> Option<Duration> {
         (Ok(whole), _) => Some(Duration::from_secs(whole)),
         (Err(_), Ok(seconds)) => Duration::try_from_secs_f64(seconds).ok(),
         (Err(_), Err(_)) => parse(text),
+    }
+}
+
+/// A duration, displayed as a number with a unit: `1.5s`, `300ms`.
+#[derive(Clone, Copy, Debug)]
+pub struct Readable(pub Duration);
+
+impl fmt::Display for Readable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn close_violated(
     increment(&context.metrics.violations);
     if let Some(suppressed) = context.metrics.violation_log.allow() {
         tracing::error!(
-            node = %context.own, peer = %context.peer, ?code, reason, suppressed,
+            node = %context.own, peer = %context.peer, code = *code as u32, reason, suppressed,
             "closed the connection: the peer violated the protocol"
         );
     }

@@ -6,6 +6,7 @@ mod cycles;
 mod dependency_lines;
 mod documents;
 mod log_targets;
+mod log_text;
 mod packages;
 #[cfg(target_os = "linux")]
 mod scripts;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use raft_core::durations::Readable;
 use raft_server_protocol::wire::{LogLevelChange, LogLevelReport};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
@@ -67,7 +68,7 @@ impl LogLevel {
         let filter = checked(&filter)?;
         let mut changed = self.changed();
         // Before the change, and as a warning: the new filter may hide it.
-        tracing::warn!(target: TARGET, %filter, ?time, client, "the filter of the log is changed");
+        tracing::warn!(target: TARGET, %filter, time = %Readable(time), client, "the filter of the log is changed");
         (self.apply)(&filter);
         let until = Instant::now() + time;
         let expiry = tokio::spawn(Arc::clone(self).expire(until));

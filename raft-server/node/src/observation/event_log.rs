@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raft_core::{Event, LogIndex, Membership, NodeId, RoleCause, RoleKind, Term};
+use raft_core::{Event, LogIndex, Membership, NodeId, RoleCause, RoleKind, SendOutcome, Term};
 use tokio::time::Instant;
 
 use super::counters::Counters;
@@ -60,7 +60,7 @@ impl EventLog {
             Event::MessageRefused { from, kind, reason } => {
                 self.counters.messages_refused.add(1);
                 if let Some(suppressed) = self.refused_messages.permit(Instant::now()) {
-                    tracing::warn!(target: TARGET, %from, kind, ?reason, suppressed, "message refused");
+                    tracing::warn!(target: TARGET, %from, kind, reason = reason.to_string(), suppressed, "message refused");
                 }
             }
             Event::ApplyFailed { index, reason } => {
@@ -107,7 +107,7 @@ impl EventLog {
         if cause == RoleCause::StorageStalled {
             self.counters.storage_stalls.add(1);
             tracing::error!(
-                target: TARGET, ?role, %term,
+                target: TARGET, %role, %term,
                 "the disk of the log makes no progress: leadership or candidacy is given up"
             );
         }
@@ -117,7 +117,7 @@ impl EventLog {
             RoleKind::Follower | RoleKind::Candidate | RoleKind::Leader => Some(0),
         };
         if let Some(suppressed) = permitted {
-            tracing::info!(target: TARGET, ?role, %term, ?cause, suppressed, "role changed");
+            tracing::info!(target: TARGET, %role, %term, cause = cause.to_string(), suppressed, "role changed");
         }
     }
 
@@ -140,7 +140,11 @@ fn record_snapshot(event: &Event) {
             tracing::info!(target: TARGET, %to, %last, "sending a snapshot")
         }
         Event::SnapshotSent { to, last, outcome } => {
-            tracing::info!(target: TARGET, %to, %last, ?outcome, "transfer of a snapshot ended");
+            let outcome = match outcome {
+                SendOutcome::Delivered => "delivered",
+                SendOutcome::Failed => "failed",
+            };
+            tracing::info!(target: TARGET, %to, %last, %outcome, "transfer of a snapshot ended");
         }
         Event::SnapshotInstalled { last, replaced, keeps_later_entries } => {
             tracing::info!(target: TARGET, %last, %replaced, keeps_later_entries, "snapshot installed");
@@ -171,7 +175,7 @@ mod tests {
     use std::fmt::{self, Write as _};
     use std::sync::Mutex;
 
-    use raft_core::{ConfigError, LogId, MessageRefusal, SendOutcome, TransferFailure};
+    use raft_core::{ConfigError, LogId, MessageRefusal, TransferFailure};
     use tracing::field::{Field, Visit};
     use tracing::span;
 
@@ -253,7 +257,8 @@ mod tests {
                     kind: "append_entries",
                     reason: MessageRefusal::WrongGroup,
                 },
-                "WARN message refused: from=2 kind=\"append_entries\" reason=WrongGroup suppressed=0",
+                "WARN message refused: from=2 kind=\"append_entries\" reason=\"it belongs to another group\" \
+                 suppressed=0",
             ),
             (
                 Event::ApplyFailed { index, reason: "full".to_owned() },
@@ -302,7 +307,7 @@ mod tests {
             (Event::SnapshotSending { to, last }, "INFO sending a snapshot: to=2 last=7@3"),
             (
                 Event::SnapshotSent { to, last, outcome },
-                "INFO transfer of a snapshot ended: to=2 last=7@3 outcome=Delivered",
+                "INFO transfer of a snapshot ended: to=2 last=7@3 outcome=delivered",
             ),
             (
                 Event::SnapshotInstalled { last, replaced, keeps_later_entries: true },
@@ -325,7 +330,7 @@ mod tests {
         assert!(lines[0].starts_with("ERROR the disk of the log makes no progress"), "{lines:?}");
         assert_eq!(
             lines[1],
-            "INFO role changed: role=Follower term=3 cause=StorageStalled suppressed=0"
+            "INFO role changed: role=follower term=3 cause=\"the disk makes no progress\" suppressed=0"
         );
     }
 }

@@ -46,7 +46,12 @@ impl Snapshots {
         offer: &SnapshotOffer,
     ) -> SnapshotResponse {
         let response = self.respond(from, offer).unwrap_or_else(SnapshotResponse::Refuse);
-        tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, ?response, "snapshot offered");
+        let text = match &response {
+            SnapshotResponse::Receive { offset, .. } => format!("receiving from byte {offset}"),
+            SnapshotResponse::Complete => "already complete".to_owned(),
+            SnapshotResponse::Refuse(refusal) => format!("refused: {refusal}"),
+        };
+        tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, response = text, "snapshot offered");
         let (direction, term) = (TransferDirection::Receiving, offer.message.rpc.term());
         let offered = Offered { peer: from, direction, term, last_index: offer.last.index };
         if let SnapshotResponse::Refuse(refusal) = &response {

@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use raft_core::durations::Readable;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -146,7 +147,7 @@ impl<T> Worker<T> {
         let (port, waited) = (self.kind.port(), self.end_time.time_max);
         tracing::error!(
             target: TARGET, port,
-            ?waited,
+            waited = %Readable(waited),
             "a call of a port does not return: its thread is left behind, and what it has open is \
              closed only when the call returns or the process ends"
         );

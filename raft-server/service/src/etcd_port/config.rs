@@ -18,6 +18,17 @@ pub enum Security {
     Plain,
 }
 
+/// The value of the setting `etcd_security`.
+impl fmt::Display for Security {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Tls(ClientCertificates::Required) => "mutual-tls",
+            Self::Tls(ClientCertificates::Optional) => "tls",
+            Self::Plain => "plain",
+        })
+    }
+}
+
 /// What names a client in its certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]

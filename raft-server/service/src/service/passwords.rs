@@ -58,7 +58,7 @@ impl Passwords {
         if is_right && may_be_emptied {
             tracing::warn!(
                 target: TARGET,
-                ?user,
+                user,
                 "refused an empty password that etcd or a release up to 0.1.2 has stored: set another password. To \
                  log in for that, start one member with its earlier release"
             );

@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use raft_core::durations::Readable;
 use raft_server_protocol::commands::Revision;
 
 use super::pass::{Pass, Scope};
@@ -91,7 +92,7 @@ impl Sweep {
         let pause = PAUSE_MIN.saturating_mul(1 << self.failures.min(16)).min(PAUSE_MAX);
         self.failures += 1;
         tracing::warn!(
-            target: TARGET, ?pause,
+            target: TARGET, pause = %Readable(pause),
             "superseded versions could not be removed, trying again later: {reason}"
         );
         Some(pause)
