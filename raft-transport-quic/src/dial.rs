@@ -247,7 +247,7 @@ fn reaches(local: SocketAddr, remote: SocketAddr) -> bool {
         || local.is_ipv6() && (local.ip().is_unspecified() || local.ip().to_canonical().is_ipv4())
 }
 
-/// Logs failed dials: each new error, and a repeated one at every hundredth dial.
+/// Logs failed dials: each new error, and a repeated one at every hundredth dial. A removed peer is expected to stop.
 #[derive(Default)]
 struct FailureLog {
     /// The last two errors: two addresses may be dialled in turn.
@@ -264,7 +264,9 @@ impl FailureLog {
     fn log(&mut self, shared: &Shared, peer: &Peer, dials: u32, error: &str) {
         const LOGGED_EACH: u32 = 100;
         let is_new = self.last.iter().flatten().all(|last| last != error);
+        let is_removed = shared.removed_peers().contains(&peer.node);
         if (is_new || dials.is_multiple_of(LOGGED_EACH))
+            && !is_removed
             && let Some(suppressed) = self.limit.allow()
         {
             tracing::warn!(

@@ -143,10 +143,12 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
     peer_connection.close_queues();
     shared.on_closed_by(peer.node, quic);
     if peer.connection_lost(&peer_connection, reason.clone()) {
-        tracing::warn!(
-            node = %shared.config.node, peer = %peer.node,
-            "lost the connection to peer {}: {reason}", peer.node
-        );
+        let (node, is_removed) = (shared.config.node, shared.removed_peers().contains(&peer.node));
+        if is_removed {
+            tracing::info!(%node, peer = %peer.node, "the removed peer {} has left: {reason}", peer.node);
+        } else {
+            tracing::warn!(%node, peer = %peer.node, "lost the connection to peer {}: {reason}", peer.node);
+        }
         if peer.mark_unreachable() {
             shared.inbox.peer_unreachable(peer.node);
         }

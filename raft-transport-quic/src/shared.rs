@@ -34,6 +34,8 @@ type ListMembers = Arc<dyn Fn() -> (LogIndex, Vec<ClusterMember>) + Send + Sync>
 pub(crate) struct Shared {
     /// Those of the configuration and those of the host.
     pub(crate) further_addresses: Mutex<BTreeMap<NodeId, String>>,
+    /// The peers that are no members any more, and are expected to stop.
+    pub(crate) removed_peers: Mutex<Vec<NodeId>>,
     pub(crate) config: QuicConfig,
     /// The bootstrap fingerprint of a peer, if this node has none of its own: then both belong to the
     /// same cluster.
@@ -82,6 +84,10 @@ impl Shared {
 
     pub(crate) fn further_addresses(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
         self.further_addresses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn removed_peers(&self) -> MutexGuard<'_, Vec<NodeId>> {
+        self.removed_peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The peer with this id, if it is in the peer set.

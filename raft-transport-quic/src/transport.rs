@@ -90,6 +90,7 @@ impl QuicTransport {
         let names = Names::new(&config.network);
         let shared = Arc::new(Shared {
             further_addresses: Mutex::new(config.further_addresses.clone()),
+            removed_peers: Mutex::default(),
             config,
             adopted_fingerprint: OnceLock::new(),
             inbox,
@@ -256,6 +257,10 @@ impl Transport for QuicTransport {
         let listed = listed.map(|peer| (peer.node, peer.address.clone()));
         *self.shared.further_addresses() =
             listed.chain(self.shared.config.further_addresses.clone()).collect();
+    }
+
+    fn set_removed_peers(&self, peers: &[NodeId]) {
+        *self.shared.removed_peers() = peers.to_vec();
     }
 
     fn local_address(&self) -> Option<SocketAddr> {

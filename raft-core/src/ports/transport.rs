@@ -134,8 +134,14 @@ pub trait Transport: Send + Sync + 'static {
     /// in the set is dialled at this one too: members that have moved need a leader to change their addresses in the log.
     /// The default ignores them.
     ///
-    /// A transport that wraps another one passes on this method and the next two.
+    /// A transport that wraps another one passes on this method and the next three.
     fn set_further_addresses(&self, peers: &[PeerAddress]) {
+        let _ = peers;
+    }
+
+    /// Names the peers of the set that are no members any more, and stay only to learn of their removal. They are
+    /// expected to stop, so the loss of their connections needs no warning. The default ignores them.
+    fn set_removed_peers(&self, peers: &[NodeId]) {
         let _ = peers;
     }
 
@@ -214,6 +220,10 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 
     fn set_further_addresses(&self, peers: &[PeerAddress]) {
         T::set_further_addresses(self, peers);
+    }
+
+    fn set_removed_peers(&self, peers: &[NodeId]) {
+        T::set_removed_peers(self, peers);
     }
 
     fn local_address(&self) -> Option<SocketAddr> {

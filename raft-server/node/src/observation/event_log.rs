@@ -19,6 +19,8 @@ const TARGET: &str = "raft_server::node::event_log";
 pub(crate) struct EventLog {
     counters: Arc<Counters>,
     publisher: EventPublisher,
+    /// Those of the membership in force, once it has changed.
+    members: Option<BTreeSet<NodeId>>,
     pre_votes: LogLimit,
     refused_messages: LogLimit,
     apply_failures: LogLimit,
@@ -30,6 +32,7 @@ impl EventLog {
         Self {
             counters,
             publisher,
+            members: None,
             pre_votes: LogLimit::default(),
             refused_messages: LogLimit::default(),
             apply_failures: LogLimit::default(),
@@ -46,7 +49,7 @@ impl EventLog {
             Event::RoleChanged { role, term, cause } => self.record_role(role, term, cause),
             Event::TermEntered { term } => tracing::debug!(target: TARGET, %term, "term entered"),
             Event::FollowerSilent { follower, match_index } => {
-                tracing::warn!(target: TARGET, %follower, acknowledged = %match_index, "follower does not respond");
+                self.log_silence(follower, match_index);
             }
             Event::FollowerResponds { follower } => {
                 tracing::info!(target: TARGET, %follower, "follower responds again");
@@ -88,6 +91,7 @@ impl EventLog {
             | Event::SnapshotInstalled { .. }
             | Event::SnapshotDiscarded { .. } => record_snapshot(&event),
             Event::MembershipInForce { version, membership } => {
+                self.members = Some(membership.members().into_iter().collect());
                 log_membership(version, &membership);
             }
             Event::SettingsContradicted { version, rule } => {
@@ -100,6 +104,14 @@ impl EventLog {
                 self.record_fallen_acknowledgement(follower, from, to);
             }
             _ => {}
+        }
+    }
+
+    fn log_silence(&self, follower: NodeId, acknowledged: LogIndex) {
+        if self.members.as_ref().is_none_or(|members| members.contains(&follower)) {
+            tracing::warn!(target: TARGET, %follower, %acknowledged, "follower does not respond");
+        } else {
+            tracing::info!(target: TARGET, %follower, "the removed member does not respond");
         }
     }
 
@@ -320,6 +332,21 @@ mod tests {
         ] {
             assert_eq!(lines_of(event), [line]);
         }
+    }
+
+    #[test]
+    fn silence_of_a_removed_member_is_no_warning() {
+        let mut log = EventLog::new(Arc::default(), EventSource::default().publisher());
+        let (lines, index) = (Lines::default(), LogIndex(7));
+        let membership = Membership::of_voters([NodeId(1), NodeId(2)]);
+        tracing::subscriber::with_default(lines.clone(), || {
+            log.record(Event::MembershipInForce { version: index, membership });
+            for follower in [NodeId(2), NodeId(3)] {
+                log.record(Event::FollowerSilent { follower, match_index: index });
+            }
+        });
+        let lines = lines.0.lock().unwrap();
+        assert_eq!([&lines[1][..4], &lines[2][..4]], ["WARN", "INFO"]);
     }
 
     #[test]

@@ -118,6 +118,11 @@ impl PeerSet {
 
     fn on_membership(&mut self, version: LogIndex, membership: Arc<Membership>) {
         let previous = std::mem::replace(&mut self.current, Arc::clone(&membership));
+        // A node that was removed earlier has stopped if a new member takes its address.
+        for node in membership.members().into_iter().filter(|&node| !previous.contains(node)) {
+            let taken = self.peer(&membership, node).address;
+            self.removed.retain(|_, removed| taken.is_empty() || removed.peer.address != taken);
+        }
         for node in previous.members().into_iter().filter(|&node| !membership.contains(node)) {
             self.removed.insert(node, Removed { peer: self.peer(&previous, node), until: None });
         }
@@ -213,6 +218,7 @@ impl PeerSet {
             Outsiders::Accepted => versions,
             Outsiders::Refused | Outsiders::RefusedUntil(_) => versions.without_outsiders(),
         };
+        self.transport.set_removed_peers(&Vec::from_iter(self.removed.keys().copied()));
         self.transport.set_peers_of(&self.peers(), versions);
     }
 
@@ -224,13 +230,24 @@ impl PeerSet {
         let members = self.current.members().into_iter().map(|node| self.peer(&self.current, node));
         let removed = self.removed.values().map(|removed| removed.peer.clone());
         let listed = self.listed.values().filter(|_| self.asks_listed).cloned();
-        let others = listed.chain(members).chain(removed).filter(|peer| peer.node != self.own);
+        let all = listed.chain(members).chain(removed);
+        let others = all.filter(|peer| peer.node != self.own && !self.is_predecessor(peer));
         let mut peers: BTreeMap<_, _> = others.map(|peer| (peer.node, peer)).collect();
         // The change may be rolled back, and another incarnation may lead until then.
         for peer in peers.values_mut().filter(|peer| !self.is_admission_committed(peer)) {
             peer.incarnation = None;
         }
         peers.into_values().collect()
+    }
+
+    /// Whether this node replaces the peer at its address, and has not yet caught up with the configuration that says
+    /// so. It would dial itself.
+    fn is_predecessor(&self, peer: &PeerAddress) -> bool {
+        let at_address = self.listed.values().filter(|listed| listed.address == peer.address);
+        !self.current.contains(self.own)
+            && !self.listed.contains_key(&peer.node)
+            && !peer.address.is_empty()
+            && at_address.map(|listed| listed.node).eq([self.own])
     }
 
     /// Whether a committed configuration admits the peer in its incarnation.
@@ -363,6 +380,26 @@ mod tests {
         assert_eq!(recorder.version(), Some(4));
         assert_eq!(published.borrow().version, LogIndex(4));
         assert_eq!(published.borrow().membership, described(&[1, 4], "b", 5));
+    }
+
+    /// A dial of the removed node would reach the new one, and both sides would warn of a wrong address.
+    #[test]
+    fn removed_node_is_no_peer_once_a_new_member_has_its_address() {
+        let (recorder, mut set, _) = waiting();
+        set.on_membership(LogIndex(2), Arc::new(described(&[1, 3], "a", 5)));
+        set.on_membership(LogIndex(3), Arc::new(described(&[1], "a", 5)));
+        set.on_membership(LogIndex(4), Arc::new(described(&[1, 4], "b", 5)));
+        assert_eq!(recorder.peers(), [peer(3, "a", None), peer(4, "b", None)]);
+        set.on_membership(LogIndex(5), Arc::new(described(&[1, 4, 5], "a", 5)));
+        assert_eq!(recorder.peers(), [peer(4, "a", None), peer(5, "a", None)]);
+    }
+
+    #[test]
+    fn new_member_does_not_dial_the_former_member_at_its_own_address() {
+        let (recorder, mut set, _) = waiting();
+        set.listed.insert(NodeId(1), PeerAddress::new(NodeId(1), "a"));
+        set.on_membership(LogIndex(2), Arc::new(described(&[2, 3], "a", 5)));
+        assert_eq!(recorder.peers(), [peer(2, "a", None)], "a listed node may have moved");
     }
 
     /// Its key proves that it was a member once, and it may state any configuration.
