@@ -162,3 +162,46 @@ fn certificate_on_the_client_port_has_the_rights_of_its_user() {
         assert!(client.get("app/a".into()).await.is_err());
     });
 }
+
+#[test]
+fn every_member_logs_changes_of_access_without_secrets() {
+    let nodes = Nodes::started(3);
+    let [root, test] = enable(&nodes);
+    let password = json!({ "name": "test", "password": "new-secret" });
+    assert_eq!(nodes.call(1, &test, "auth/disable", &json!({})).whole().0, 403);
+    nodes.ok_as(1, &root, "auth/user/changepw", &password);
+    nodes.ok_as(1, &root, "auth/disable", &json!({}));
+    for node in nodes.cluster.ids() {
+        for change in [
+            r#"add user "test""#,
+            r#"grant READWRITE on the keys from "app/" up to "app0" to role "app""#,
+            r#"change the password of user "test" by="root""#,
+            r#"disable authentication by="root""#,
+        ] {
+            nodes.cluster.until_logged(node, &format!("access changed: {change}"));
+        }
+        let log = nodes.cluster.log(node);
+        assert!(!["new-secret", "$2a$", root.as_str()].iter().any(|it| log.contains(it)), "{log}");
+    }
+    for end in ["failed: etcdserver: permission denied", "succeeded from=127."] {
+        nodes.cluster.until_logged(1, &format!("request to disable authentication has {end}"));
+    }
+}
+
+#[test]
+fn failed_logins_are_logged_at_both_ports_within_a_limit() {
+    let nodes = Nodes::started(1);
+    nodes.enable_with_root(&json!({ "name": "root", "password": "root" }));
+    let read = json!({ "key": bytes("a") });
+    assert!(nodes.cluster.call(async |client| client.get("a".into()).await.is_err()));
+    nodes.cluster.until_logged(1, "failed login: no user has the name in the certificate");
+    for _ in 0..100 {
+        assert_eq!(nodes.call(1, "wrong-token", "kv/range", &read).whole().0, 401);
+    }
+    nodes.post(1, "auth/authenticate", &json!({ "name": "root", "password": "wrong-secret" }));
+    nodes.cluster.until_logged(1, r#"failed login of user "root""#);
+    let log = nodes.cluster.log(1);
+    assert!((1..50).contains(&log.matches("failed login: etcdserver").count()), "{log}");
+    assert!(!log.contains("wrong-token") && !log.contains("wrong-secret"), "{log}");
+    assert!(nodes.get(1, "/metrics").text().contains("\nraft_failed_logins_total 1\n"));
+}

@@ -68,7 +68,8 @@ fn write(report: &RequestReport, suppressed: u64) {
         key = report.key.as_ref().map(|key| String::from_utf8_lossy(key).into_owned()),
         failure = report.failure,
         suppressed,
-        "slow {}, mostly in {}",
+        // Alerts for etcd search for the last two words.
+        "slow {}, mostly in {}; request stats",
         report.method,
         longest.map_or("", Stage::name),
     );

@@ -32,6 +32,16 @@ impl Services {
         caller: &Caller,
         AuthenticateRequest { name, password }: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Error> {
+        let login = self.log_in(caller, &name, password).await;
+        login.inspect_err(|error| self.0.access_log.on_failed_login(caller.origin(), &name, error))
+    }
+
+    async fn log_in(
+        &self,
+        caller: &Caller,
+        name: &str,
+        password: String,
+    ) -> Result<AuthenticateResponse, Error> {
         let began = Instant::now();
         self.prepare_read(false).await?;
         self.note_up_to_date(began);
@@ -39,14 +49,14 @@ impl Services {
             let users = Some(&tables.users)
                 .filter(|users| users.is_enabled)
                 .ok_or(Error::AUTH_NOT_ENABLED)?;
-            let hash = users.users.get(&name).map(|user| user.password_hash.clone());
-            Ok::<_, Error>((users.account(&name), hash.unwrap_or_default(), users.revision))
+            let hash = users.users.get(name).map(|user| user.password_hash.clone());
+            Ok::<_, Error>((users.account(name), hash.unwrap_or_default(), users.revision))
         })?;
         caller.check_confidential()?;
         if account.is_some() && hash.is_empty() {
             return Err(Error::new(Code::Unknown, NO_PASSWORD));
         }
-        if !self.0.passwords.verify(&caller.identity(None), &name, password, hash).await? {
+        if !self.0.passwords.verify(&caller.identity(None), name, password, hash).await? {
             return Err(Error::AUTH_FAILED);
         }
         if let Some((tokens, account)) =
@@ -71,6 +81,17 @@ impl Services {
 
     /// Enables or disables authentication, or changes a user or a role.
     pub async fn change_auth(
+        &self,
+        caller: &Caller,
+        change: Change,
+    ) -> Result<HeaderResponse, Error> {
+        let described = change.describe();
+        let changed = self.propose_auth_change(caller, change).await;
+        self.0.access_log.on_change(caller.origin(), &described, changed.as_ref().err());
+        changed
+    }
+
+    async fn propose_auth_change(
         &self,
         caller: &Caller,
         mut change: Change,

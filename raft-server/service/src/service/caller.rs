@@ -13,10 +13,13 @@ use raft_server_store::etcd_types::{Code, Error};
 use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
 
+use super::access_log::Origin;
 use super::message_budgets::{Class, ConnectionBudget};
 use super::read_threads::ReadKind;
 use super::signed_tokens::Claims;
 use super::state::Services;
+
+const NO_SUCH_USER: &str = "no user has the name in the certificate";
 
 /// The client of a call, as its port knows it.
 #[derive(Clone, Debug)]
@@ -137,6 +140,10 @@ impl Caller {
         &self.grants
     }
 
+    pub(super) fn origin(&self) -> Origin<'_> {
+        Origin { address: self.address.to_canonical(), certificate: self.grants.certificate() }
+    }
+
     /// The name by which budgets are kept.
     pub(crate) fn identity(&self, account: Option<&Account>) -> String {
         match (account, self.grants.certificate()) {
@@ -163,17 +170,35 @@ impl Services {
         check: impl Fn(&Grants) -> Result<(), Denied>,
     ) -> Result<Authorized, Error> {
         self.until_replayed().await?;
-        let attempt = || {
-            let authorized = self.authorize(caller)?;
+        let attempt = |authorized: Result<Authorized, Error>| {
+            let authorized = authorized?;
             check(&authorized.grants)?;
             Ok(authorized)
         };
-        match attempt() {
+        let last_attempt =
+            || attempt(self.authorize(caller).inspect_err(|error| self.log_refusal(caller, error)));
+        match attempt(self.authorize(caller)) {
             Ok(authorized) if authorized.account.is_some() || caller.token.is_none() => {
                 Ok(authorized)
             }
-            Ok(_) | Err(_) if self.0.node.leadership().leader.is_none() => attempt(),
-            Ok(_) | Err(_) => Box::pin(self.read_barrier()).await.and_then(|()| attempt()),
+            Ok(_) | Err(_) if self.0.node.leadership().leader.is_none() => last_attempt(),
+            Ok(_) | Err(_) => Box::pin(self.read_barrier()).await.and_then(|()| last_attempt()),
+        }
+    }
+
+    /// Logs why the credentials of a caller prove no user. A caller without any has not tried to log in.
+    fn log_refusal(&self, caller: &Caller, error: &Error) {
+        if *error != Error::USER_EMPTY {
+            let reason = if caller.token.is_some() { error.text() } else { NO_SUCH_USER };
+            self.0.access_log.on_refused_credentials(caller.origin(), reason);
+        }
+    }
+
+    /// Logs a new client of the native port whose certificate names no user, while authentication is enabled.
+    pub(crate) fn log_if_unknown(&self, caller: &Caller) {
+        let user = self.user_of_certificate(&caller.grants);
+        if user.is_some_and(|(_, account)| account.user.is_empty()) {
+            self.0.access_log.on_refused_credentials(caller.origin(), NO_SUCH_USER);
         }
     }
 

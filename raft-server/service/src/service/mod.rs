@@ -6,6 +6,7 @@
 //!
 //! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
 
+mod access_log;
 mod alarms;
 mod auth;
 mod auto_compaction;

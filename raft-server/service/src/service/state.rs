@@ -14,6 +14,7 @@ use raft_server_store::{CallError, KvReader, Waiting};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use super::access_log::AccessLog;
 use super::barriers::Barriers;
 use super::budgets::Budget;
 use super::counters::Counters;
@@ -74,6 +75,7 @@ pub(super) struct State {
     /// The last hash of a named revision that was later than the compact revision.
     pub(super) last_hash: watch::Sender<Option<HashResult>>,
     pub(super) passwords: Passwords,
+    pub(super) access_log: AccessLog,
     pub(super) membership: watch::Receiver<MembershipInForce>,
 }
 
@@ -163,6 +165,7 @@ impl Services {
             last_hash: watch::Sender::default(),
             clock: LeaseClock::default(),
             passwords: Passwords::new(threads.clone()),
+            access_log: AccessLog::default(),
             membership: node.membership(),
             config,
             node,

@@ -6,6 +6,7 @@
 //! Rights have two sources, and a request needs both: the roles in the configuration of the node, and, once
 //! authentication is enabled, the users of the store. The store checks the latter again when it applies a command.
 
+mod change_log;
 mod commands;
 mod denied;
 mod grants;
@@ -13,6 +14,8 @@ mod role;
 mod user_rights;
 mod users;
 
+pub(crate) use change_log::log_change;
+pub use change_log::quoted_name;
 pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
 pub use role::Role;

@@ -5,11 +5,12 @@ use raft_server_protocol::commands::{Revision, Rules};
 use raft_server_protocol::space::SpaceUse;
 
 use super::{keys, leases};
-use crate::access::{Grants, Right};
+use crate::access::{Grants, Right, log_change};
 use crate::apply::executor::Executor;
 use crate::apply::store::Store;
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::etcd::AlarmType;
+use crate::etcd_types::store::auth_change::Change;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output::Outcome;
 use crate::etcd_types::store::{Account, Command};
@@ -25,7 +26,13 @@ pub(crate) fn apply(
     let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
     let applied = op.ok_or_else(malformed).and_then(|op| {
         let grants = admit(store, account.as_ref(), &op, rules)?;
-        apply_op(store, id, op, &grants, rules)
+        let change = if let Op::Auth(auth) = &op { auth.change.as_ref() } else { None };
+        let change = change.map(Change::describe);
+        let outcome = apply_op(store, id, op, &grants, rules)?;
+        if let Some(change) = change {
+            log_change(&change, id.index, account.as_ref());
+        }
+        Ok(outcome)
     });
     match applied {
         Ok(outcome) => Ok(outcome),

@@ -9,7 +9,7 @@ use raft_server_protocol::commands::{KeyRange, Rules};
 use raft_server_protocol::space::SpaceUse;
 
 use super::leases;
-use crate::access::{Grants, Users};
+use crate::access::{Grants, Users, log_change};
 use crate::apply::executor::{Executor, Returns};
 use crate::apply::store::Store;
 use crate::error::CallError;
@@ -207,7 +207,11 @@ fn replace_users(
     count_change(store, following);
     let names: Vec<_> = before.users.keys().chain(users.users.keys()).cloned().collect();
     let roles: Vec<_> = before.roles.keys().chain(users.roles.keys()).cloned().collect();
-    store.set_users(users, (&names, &roles), id)
+    let state = if users.is_enabled { "enabled" } else { "disabled" };
+    store.set_users(users, (&names, &roles), id)?;
+    let change = format!("copy the users and roles of the source, with authentication {state}");
+    log_change(&change, id.index, None);
+    Ok(())
 }
 
 fn note_compared(store: &mut Store, following: Following, new: Compared) -> Result<(), Error> {
