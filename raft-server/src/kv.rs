@@ -99,7 +99,7 @@ pub mod state_machine {
     #[cfg(feature = "server")]
     pub use raft_server_store::{
         CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary,
-        KvOptions, KvReader, KvStateMachine, OpenError, ReadError, StoreFigures,
+        KvOptions, KvReader, KvStateMachine, OpenError, OperationCounts, ReadError, StoreFigures,
     };
 }
 

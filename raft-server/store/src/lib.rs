@@ -81,6 +81,7 @@ pub use read::work::{Waiting, Work};
 pub use snapshot::{
     CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary,
 };
+pub use storage::operation_counts::OperationCounts;
 pub use tables::lease_table::LeaseTable;
 pub use tables::table_set::Tables;
 pub use tables::tokens::Tokens;

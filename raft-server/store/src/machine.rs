@@ -272,6 +272,7 @@ impl KvStateMachine {
         let State { applied, compact_revision, .. } = self.store.state;
         let commands = applied.index.get() - self.flush_requested.get();
         let unreported = &mut self.store.unreported;
+        *self.shared.operations() += std::mem::take(&mut unreported.operations);
         if unreported.changes >= CHANGES_PER_TALLY {
             unreported.changes = 0;
             self.maintenance.count();

@@ -96,3 +96,67 @@ fn watch_whose_client_does_not_read_is_counted_as_slow() {
     };
     until_blocking(is_slow, || "the watch is not counted as slow".to_owned());
 }
+
+/// As in etcd, a member counts what it applies, whichever member has received the request.
+#[test]
+fn applied_operations_are_counted_and_refused_ones_are_not() {
+    let nodes = Nodes::started(3);
+    let (key, leased) = (json!({ "key": bytes("a") }), json!({ "key": bytes("b"), "lease": 1 }));
+    assert_eq!(nodes.post(2, "kv/put", &leased).0, 404);
+    nodes.grant(2, 1);
+    nodes.ok(2, "kv/put", &leased);
+    nodes.ok(2, "lease/revoke", &json!({ "ID": 1 }));
+    let ranges = || metric_in(&nodes.get(1, "/metrics").text(), "etcd_mvcc_range_total");
+    let before = ranges();
+    let operations = json!([{ "request_put": key }, { "request_range": key }]);
+    nodes.ok(2, "kv/txn", &json!({ "success": operations }));
+    nodes.ok(2, "kv/deleterange", &key);
+    nodes.ok(1, "kv/range", &key);
+    until_shown(
+        &nodes,
+        &["etcd_mvcc_put_total 2", "etcd_mvcc_delete_total 2", "etcd_mvcc_txn_total 1"],
+    );
+    assert_eq!(ranges(), before + 2);
+}
+
+#[test]
+fn versions_are_shown_and_health_checks_are_counted() {
+    let nodes = Nodes::started(1);
+    assert_eq!(nodes.get(1, "/health?serializable=true").status(), 200);
+    let alarm = json!({ "action": "ACTIVATE", "memberID": 1, "alarm": "NOSPACE" });
+    nodes.ok(1, "maintenance/alarm", &alarm);
+    (0..2).for_each(|_| assert_eq!(nodes.get(1, "/health").status(), 503));
+    until_shown(
+        &nodes,
+        &[
+            "etcd_server_health_success 1",
+            "etcd_server_health_failures 2",
+            r#"etcd_server_version{server_version="3.7.4"} 1"#,
+            r#"etcd_cluster_version{cluster_version="3.7"} 1"#,
+        ],
+    );
+}
+
+#[test]
+fn read_without_a_quorum_is_counted_as_slow_and_failed() {
+    let mut nodes = Nodes::started(2);
+    nodes.cluster.kill(2);
+    let counts = || {
+        let page = nodes.get(1, "/metrics").text();
+        ["slow_read_indexes", "read_indexes_failed"]
+            .map(|name| metric_in(&page, &format!("etcd_server_{name}_total")))
+    };
+    let before = counts();
+    assert_ne!(nodes.post(1, "kv/range", &json!({ "key": bytes("a") })).0, 200);
+    let have_risen = || counts().iter().zip(before).all(|(now, before)| *now > before);
+    until_true(have_risen, || format!("{before:?}, and then {:?}", counts()));
+}
+
+/// The etcd port is open to every client, and these pages show all members without a login.
+#[test]
+fn dashboard_and_status_are_not_served_at_the_etcd_port() {
+    let nodes = Nodes::started(1);
+    for path in ["/", "/dashboard", "/v1/overview", "/v1/status", "/explain", "/recordings/1"] {
+        assert_eq!(nodes.get(1, path).status(), 404, "{path}");
+    }
+}

@@ -221,6 +221,9 @@ impl Driver {
         if self.is_resting() || was_muted {
             self.pauses.excuse(self.now);
         }
+        if self.pauses.delays_heartbeats(self.now, &self.core) {
+            self.counters.late_heartbeats.add(1);
+        }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.sleepers.on_cycle(Instant::now());
         if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {

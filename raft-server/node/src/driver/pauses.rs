@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_core::{Node, Timestamp};
+use raft_core::{Node, RoleKind, Timestamp};
 
 use crate::running_clock::RunningClock;
 
@@ -30,6 +30,15 @@ impl Pauses {
     /// The time since the last cycle is no pause: the host has withheld the ticks.
     pub(super) const fn excuse(&mut self, now: Timestamp) {
         self.last_cycle = now;
+    }
+
+    /// Whether the cycle that is about to begin finds the heartbeats of a leader overdue by more than their interval.
+    pub(super) fn delays_heartbeats(&self, now: Timestamp, core: &Node) -> bool {
+        let interval = core.config().heartbeat_interval;
+        now.since(self.last_cycle) > interval
+            && core.role() == RoleKind::Leader
+            && now > core.deadline().after(interval)
+            && core.membership().members().len() > 1
     }
 
     /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that, and

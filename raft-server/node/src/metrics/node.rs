@@ -1,17 +1,20 @@
 //! The metrics of a node's status.
 
 use std::fmt;
+use std::time::Duration;
 
 use raft_core::ports::PeerRefusal;
 use raft_core::{Participation, ProgressKind, RoleKind};
 
 use super::page::Page;
+use crate::observation::histogram::DURATION_BUCKETS;
 use crate::observation::status::NodeStatus;
 
 impl Page<'_, '_> {
     /// Writes the metrics of a node.
     pub fn node(&mut self, status: &NodeStatus) -> fmt::Result {
         shared_with_etcd(self, status)?;
+        delays(self, status)?;
         state(self, status)?;
         membership(self, status)?;
         counters(self, status)?;
@@ -66,6 +69,24 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
         "Time for the state machine to apply and flush a batch of entries",
         &counters.batch_time,
         &counters.long_batches,
+    )
+}
+
+/// Metrics with etcd's names about work that was late.
+fn delays(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    /// The bound of a bucket, and the nearest one to etcd's 100 ms.
+    const SLOW: Duration = Duration::from_micros(102_400);
+    let counters = &status.counters;
+    let quick_buckets = DURATION_BUCKETS.partition_point(|bound| *bound <= SLOW);
+    page.counter(
+        "etcd_server_slow_apply",
+        "Batches of entries that took more than 102.4 ms to apply and flush",
+        counters.batch_time.buckets[quick_buckets..].iter().sum(),
+    )?;
+    page.counter(
+        "etcd_server_heartbeat_send_failures",
+        "Times that this node, as the leader, was late with its heartbeats by more than their interval",
+        counters.late_heartbeats,
     )
 }
 

@@ -79,6 +79,16 @@ impl Page<'_, '_> {
         self.family(name, help, MetricType::Counter, values)
     }
 
+    /// A gauge for each set of labels.
+    pub fn labelled_gauges<const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        values: impl Iterator<Item = ([(&'static str, String); N], u64)>,
+    ) -> fmt::Result {
+        self.family(name, help, MetricType::Gauge, values)
+    }
+
     fn family<const N: usize>(
         &mut self,
         name: &str,

@@ -79,6 +79,8 @@ pub struct NodeCounters {
     pub snapshots_restored: u64,
     /// How often this node gave up leadership or a candidacy because its disk made no progress.
     pub storage_stalls: u64,
+    /// How often this node, as the leader, ran so late that its heartbeats were overdue by more than their interval.
+    pub late_heartbeats: u64,
 }
 
 /// A write of the log.
@@ -120,6 +122,7 @@ pub(crate) struct Counters {
     pub(crate) leader_changes: Count,
     pub(crate) leaders_seen: Count,
     pub(crate) storage_stalls: Count,
+    pub(crate) late_heartbeats: Count,
     pub(crate) snapshots_taken: Count,
     pub(crate) snapshots_failed: Count,
     pub(crate) snapshots_sent: Count,
@@ -181,6 +184,7 @@ impl Counters {
             leader_changes: self.leader_changes.get(),
             leaders_seen: self.leaders_seen.get(),
             storage_stalls: self.storage_stalls.get(),
+            late_heartbeats: self.late_heartbeats.get(),
             snapshots_taken: self.snapshots_taken.get(),
             snapshots_failed: self.snapshots_failed.get(),
             snapshots_sent: self.snapshots_sent.get(),

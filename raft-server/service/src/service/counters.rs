@@ -2,11 +2,15 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use raft_server_store::etcd_types::Code;
 
 use super::budgets::Budget;
 use super::call_counts::{CODES, MethodCounters};
+
+/// The time after which etcd, too, takes a read index for slow.
+const SLOW_BARRIER_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Counters {
@@ -16,6 +20,10 @@ pub(super) struct Counters {
     pub(super) reads: AtomicU64,
     pub(super) events_sent: AtomicU64,
     pub(super) leases_expired: AtomicU64,
+    pub(super) slow_barriers: AtomicU64,
+    pub(super) failed_barriers: AtomicU64,
+    pub(super) health_successes: AtomicU64,
+    pub(super) health_failures: AtomicU64,
     /// By the numbers of their codes.
     pub(super) requests: [AtomicU64; CODES],
     /// Empty without a port for etcd's API.
@@ -33,7 +41,30 @@ impl Counters {
     pub(super) fn new() -> Self {
         let [watches, watch_streams] = [usize::MAX; 2].map(Budget::new);
         let (reads, events_sent, leases_expired, requests, methods) = Default::default();
-        Self { watches, watch_streams, reads, events_sent, leases_expired, requests, methods }
+        let (slow_barriers, failed_barriers, health_successes, health_failures) =
+            Default::default();
+        Self {
+            watches,
+            watch_streams,
+            reads,
+            events_sent,
+            leases_expired,
+            slow_barriers,
+            failed_barriers,
+            health_successes,
+            health_failures,
+            requests,
+            methods,
+        }
+    }
+
+    pub(super) fn add_barrier(&self, time: Duration, has_passed: bool) {
+        if time >= SLOW_BARRIER_TIME {
+            self.slow_barriers.fetch_add(1, Ordering::Relaxed);
+        }
+        if !has_passed {
+            self.failed_barriers.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn add_events(&self, events: usize) {

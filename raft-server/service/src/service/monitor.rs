@@ -8,6 +8,7 @@ use raft_core::NodeId;
 use raft_server_protocol::settings::ReplicatedSetting;
 use raft_server_store::StoreFigures;
 use raft_server_store::etcd_types::{Code, Error};
+use tokio::time::Instant;
 
 use super::call_counts::{MethodCounters, MethodStatus};
 use super::corruption::state_problem;
@@ -50,6 +51,18 @@ pub struct ServicesStatus {
     pub slow_requests: u64,
     /// Ranges and transactions without writes that were served, at both ports.
     pub reads: u64,
+    /// Read barriers for clients of etcd that took half a second or longer. Many reads may share one.
+    pub slow_barriers: u64,
+    /// Such barriers that failed, whatever they took.
+    pub failed_barriers: u64,
+    /// Requests for `/health` that succeeded, at any port.
+    pub health_successes: u64,
+    /// Those that failed.
+    pub health_failures: u64,
+    /// Logins whose user or password was refused.
+    pub failed_logins: u64,
+    /// Whether the store frees the space of all compacted versions, as for a defragmentation.
+    pub is_sweeping_fully: bool,
     /// The size and the revisions of the store.
     pub store: StoreFigures,
     /// The size at which the store refuses writes: the quota, or else what its disk permits.
@@ -68,6 +81,28 @@ impl Services {
     /// Counts a read that has a result. The node counts barriers, which reads share or do not need.
     pub(crate) fn count_read(&self) {
         self.0.counters.reads.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Passes the read barrier of the linearizable reads that wait, and counts it if it is slow or fails.
+    pub(super) async fn counted_barrier(&self) -> Result<(), Error> {
+        let began = Instant::now();
+        let passed = self.read_barrier().await;
+        self.0.counters.add_barrier(began.elapsed(), passed.is_ok());
+        passed
+    }
+
+    /// Runs a check of a probe, and counts the result for `/health`.
+    pub(crate) async fn counted_check(&self, check: Check) -> Result<(), String> {
+        let (verdict, counters) = (self.check(check).await, &self.0.counters);
+        if matches!(check, Check::Health { .. }) {
+            let count = if verdict.is_ok() {
+                &counters.health_successes
+            } else {
+                &counters.health_failures
+            };
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        verdict
     }
 
     /// The counters of the methods with these paths, which are the same in each call.
@@ -90,7 +125,7 @@ impl ServicesMonitor {
     pub async fn check(&self, check: Check) -> Result<(), String> {
         let (state, batches) =
             self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
-        Services(state, batches).check(check).await
+        Services(state, batches).counted_check(check).await
     }
 
     /// What the [console](crate::native_port::Console::overview) of another member reports, through the connection
@@ -134,6 +169,12 @@ impl ServicesMonitor {
             slow_watches: watches.saturating_sub(current) as u64,
             watch_streams: counters.watch_streams.used() as u64,
             reads: read(&counters.reads),
+            slow_barriers: read(&counters.slow_barriers),
+            failed_barriers: read(&counters.failed_barriers),
+            health_successes: read(&counters.health_successes),
+            health_failures: read(&counters.health_failures),
+            failed_logins: state.access_log.failed_logins(),
+            is_sweeping_fully: state.reader.is_sweeping_fully(),
             events_sent: read(&counters.events_sent),
             leases: state.reader.tables(|tables| tables.leases.len()) as u64,
             differing_members: state.reader.tables(|tables| tables.differing().collect()),

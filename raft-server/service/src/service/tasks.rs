@@ -102,7 +102,7 @@ impl Services {
         let owner = BarriersOwner(services);
         let pass_barriers = async move {
             let BarriersOwner(services) = &{ owner };
-            services.1.barriers.serve(|| services.read_barrier()).await;
+            services.1.barriers.serve(|| services.counted_barrier()).await;
         };
         tasks.spawn(&node, pass_barriers);
         tasks

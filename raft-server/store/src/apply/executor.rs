@@ -14,12 +14,15 @@ use crate::etcd_types::LeaseId;
 use crate::format::layout::Version;
 use crate::read::budget::Budget;
 use crate::read::view::View;
+use crate::storage::operation_counts::OperationCounts;
 use crate::storage::staged::{Before, NewVersion};
 
 /// The operations of one command. Their changes have one revision.
 pub(super) struct Executor<'a> {
     pub(super) store: &'a mut Store,
     pub(super) budget: Budget,
+    /// They count only if the command succeeds.
+    pub(super) counts: OperationCounts,
     has_changed: bool,
     /// The number of keys before the transaction; `None` for a single operation, which fails before it changes a key.
     keys_before: Option<u64>,
@@ -54,12 +57,13 @@ impl<'a> Executor<'a> {
         rules: &'static Rules,
         operations: impl FnOnce(&mut Self) -> Result<T, E>,
     ) -> Result<T, E> {
-        let budget = Budget::new(rules);
-        let mut executor = Self { store, budget, has_changed: false, keys_before: None };
+        let (budget, counts) = (Budget::new(rules), OperationCounts::default());
+        let mut executor = Self { store, budget, counts, has_changed: false, keys_before: None };
         let outcome = operations(&mut executor);
         if outcome.is_ok() {
             executor.store.state.revision = executor.revision();
             executor.store.staged.commit();
+            executor.store.unreported.operations += executor.counts;
         } else if let Some(keys) = executor.keys_before {
             executor.store.state.keys = keys;
             executor.store.staged.roll_back(executor.store.state.revision.next());
@@ -71,6 +75,7 @@ impl<'a> Executor<'a> {
     pub(super) fn begin_txn(&mut self) {
         self.keys_before = Some(self.store.state.keys);
         self.store.staged.begin();
+        self.counts.txns += 1;
     }
 
     /// The revision of the store with the changes so far.
@@ -103,6 +108,7 @@ impl<'a> Executor<'a> {
         let set = NewVersion::after(old.map(|old| old.version), at, value, lease);
         let before = old.map(Before::of);
         self.store.set(key, set, before, at);
+        self.counts.puts += 1;
         self.has_changed = true;
         Ok(previous)
     }
@@ -129,6 +135,7 @@ impl<'a> Executor<'a> {
             self.store.remove(key, *before, at);
             self.has_changed = true;
         }
+        self.counts.deletes += 1;
         Ok((keys.len() as u64, previous))
     }
 }

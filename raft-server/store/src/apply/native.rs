@@ -78,6 +78,7 @@ fn txn(executor: &mut Executor<'_>, txn: &Txn) -> Result<TxnResult, OperationErr
         TxnOp::Put(request) => put(executor, request).map(|prev_kv| TxnOpResult::Put { prev_kv }),
         TxnOp::DeleteRange(request) => delete(executor, request).map(TxnOpResult::DeleteRange),
         TxnOp::Range(request) => {
+            executor.counts.ranges += 1;
             let Executor { store, budget, .. } = executor;
             request.revision.map_or(Ok(()), |revision| store.state.check_revision(revision))?;
             store.view().range(request, Some(budget)).map(TxnOpResult::Range)

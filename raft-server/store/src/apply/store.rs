@@ -17,6 +17,7 @@ use crate::format::layout::{STATE_KEY, State};
 use crate::format::{layout, total};
 use crate::read::view::View;
 use crate::storage::database::{Database, Family};
+use crate::storage::operation_counts::OperationCounts;
 use crate::storage::session_index;
 use crate::storage::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
 
@@ -38,11 +39,12 @@ pub(crate) struct Store {
     pub(crate) unreported: Unreported,
 }
 
-/// Amounts by which background work is due.
+/// Amounts by which background work is due, and counts for metrics.
 #[derive(Default, Debug)]
 pub(crate) struct Unreported {
     pub(crate) bytes: usize,
     pub(crate) changes: usize,
+    pub(crate) operations: OperationCounts,
 }
 
 impl Store {

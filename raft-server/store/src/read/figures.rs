@@ -6,6 +6,7 @@ use rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 use super::reader::KvReader;
 use crate::format::layout::{SESSIONS, VERSIONS};
 use crate::storage::database::Database;
+use crate::storage::operation_counts::OperationCounts;
 
 /// The size and the revisions of a store at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -21,6 +22,8 @@ pub struct StoreFigures {
     pub revision: Revision,
     /// The oldest revision that can be read.
     pub compact_revision: Revision,
+    /// What was applied since the store was opened.
+    pub operations: OperationCounts,
 }
 
 impl KvReader {
@@ -34,6 +37,7 @@ impl KvReader {
             keys: database.keys(),
             compact_revision: database.compact_revision(),
             revision: database.revision(),
+            operations: self.operations(),
         }
     }
 

@@ -13,6 +13,7 @@ use super::hash;
 use super::view::View;
 use crate::error::{OperationError, ReadError};
 use crate::storage::database::Database;
+use crate::storage::operation_counts::OperationCounts;
 use crate::storage::shared::SharedDatabase;
 use crate::storage::staged::EMPTY;
 use crate::storage::sweep_order::Rank;
@@ -54,6 +55,10 @@ impl KvReader {
     #[doc(hidden)]
     pub fn set_rank(&self, rank: u64) {
         self.rank.set(rank);
+    }
+
+    pub(super) fn operations(&self) -> OperationCounts {
+        *self.shared.operations()
     }
 
     /// The database of one read.

@@ -8,6 +8,7 @@ pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod lookup;
 mod open_files;
+pub(crate) mod operation_counts;
 pub(crate) mod recent;
 pub(crate) mod session_index;
 pub(crate) mod shared;

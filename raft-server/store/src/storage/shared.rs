@@ -1,10 +1,11 @@
 //! The current database, which a restore replaces.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::sync::watch;
 
 use super::database::Database;
+use super::operation_counts::OperationCounts;
 
 /// The current database, for the threads that read it. A read uses one database from its beginning
 /// to its end; a replaced one is closed when its last read ends.
@@ -13,12 +14,18 @@ pub(crate) struct SharedDatabase {
     current: Arc<RwLock<Arc<Database>>>,
     changes: watch::Sender<()>,
     changes_of_tables: watch::Sender<()>,
+    operations: Arc<Mutex<OperationCounts>>,
 }
 
 impl SharedDatabase {
     pub(crate) fn new(database: Arc<Database>) -> Self {
-        let (changes, changes_of_tables) = Default::default();
-        Self { current: Arc::new(RwLock::new(database)), changes, changes_of_tables }
+        let (changes, changes_of_tables, operations) = Default::default();
+        Self { current: Arc::new(RwLock::new(database)), changes, changes_of_tables, operations }
+    }
+
+    /// The counts of all databases so far.
+    pub(crate) fn operations(&self) -> MutexGuard<'_, OperationCounts> {
+        self.operations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The current database. Does not wait for the disk or for reads.

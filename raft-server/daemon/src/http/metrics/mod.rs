@@ -5,6 +5,7 @@
 
 mod calls;
 mod certificates;
+mod member;
 #[cfg(test)]
 mod monitoring_files;
 mod process;

@@ -11,7 +11,7 @@ use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
 use super::certificates::Expiries;
 use super::process::Process;
-use super::{calls, services, voters};
+use super::{calls, member, services, voters};
 use crate::http::round_trips::Samples;
 use crate::http::watched::Watched;
 
@@ -58,6 +58,7 @@ impl Scrape {
         page.node(&self.status)?;
         self.expiries.write(page)?;
         voters::write(page, &self.status, &self.peers)?;
+        member::write(page, &self.status.raft, &self.peers)?;
         self.peer_snapshots(page)?;
         self.space(page)?;
         self.peers(page)?;
@@ -234,9 +235,11 @@ impl Scrape {
         }
         if let Some(count) = process.open_files {
             page.gauge("process_open_fds", "Open file descriptors", count)?;
+            page.gauge("os_fd_used", "The same as process_open_fds", count)?;
         }
         if let Some(count) = process.open_files_max {
             page.gauge("process_max_fds", "Maximum number of open file descriptors", count)?;
+            page.gauge("os_fd_limit", "The same as process_max_fds", count)?;
         }
         Ok(())
     }
@@ -331,8 +334,12 @@ top of the table down to `raft_snapshots_restored_total`.
                         "{From=\"N\"}"
                     } else if rest.starts_with("{grpc_code=") {
                         "{grpc_code=\"CODE\"}"
+                    } else if rest.starts_with("{Local=") {
+                        "{Local, Remote}"
                     } else {
-                        ""
+                        let single = ["{server_version}", "{cluster_version}", "{server_id}"];
+                        let is_it = |it: &&str| rest.starts_with(it.trim_end_matches('}'));
+                        single.into_iter().find(is_it).unwrap_or("")
                     }
                 });
             let help = help.trim_end_matches('.');
@@ -369,8 +376,19 @@ top of the table down to `raft_snapshots_restored_total`.
         (counters.proposals_failed, counters.proposals_failed_otherwise) = (10, 2);
         (counters.proposals_busy, counters.proposals_redirected) = (4, 3);
         (counters.leader_changes, counters.leaders_seen) = (4, 2);
+        // Up to 102.4 ms, up to 204.8 ms, and beyond the last bound.
+        for bucket in [11, 12, 14] {
+            counters.batch_time.buckets[bucket] = 1;
+        }
+        counters.late_heartbeats = 3;
+        status.raft.node = NodeId(26);
         let text = page_of(status);
         for line in [
+            "etcd_server_slow_apply_total 2",
+            "etcd_server_heartbeat_send_failures_total 3",
+            "etcd_server_id{server_id=\"1a\"} 1",
+            "etcd_network_known_peers{Local=\"1a\",Remote=\"3\"} 1",
+            "etcd_network_active_peers{Local=\"1a\",Remote=\"2\"} 0",
             "etcd_server_proposals_pending 5",
             "etcd_server_proposals_failed_total 2",
             "etcd_server_leader_changes_seen_total 2",

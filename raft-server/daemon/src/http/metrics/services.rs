@@ -10,6 +10,8 @@ use super::calls::name_of;
 /// Writes the metrics of the services.
 pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
     store(page, status)?;
+    operations(page, status)?;
+    outcomes(page, status)?;
     for (name, help, value) in [
         (
             "etcd_debugging_mvcc_watcher_total",
@@ -83,6 +85,11 @@ fn store(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
             "The setting quota_bytes. Without a quota, the store's size plus the free disk space above the reserve",
             status.store_bytes_max,
         ),
+        (
+            "etcd_disk_defrag_inflight",
+            "1 if the store is freeing the space of all compacted versions",
+            status.is_sweeping_fully.into(),
+        ),
         ("etcd_debugging_mvcc_keys_total", "Keys in the store", store.keys),
         ("etcd_debugging_mvcc_current_revision", "The newest revision", store.revision.get()),
         (
@@ -94,4 +101,55 @@ fn store(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
         page.gauge(name, help, value)?;
     }
     Ok(())
+}
+
+fn operations(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
+    let applied = &status.store.operations;
+    for (name, help, value) in [
+        ("etcd_mvcc_put", "Puts that this node applied, also within transactions", applied.puts),
+        (
+            "etcd_mvcc_delete",
+            "Deletions that this node applied, also within transactions. A range counts once, and so does each key of a lease that ends",
+            applied.deletes,
+        ),
+        (
+            "etcd_mvcc_range",
+            "Ranges that this node served, or applied within transactions. A read-only transaction counts as one range",
+            status.reads + applied.ranges,
+        ),
+        ("etcd_mvcc_txn", "Transactions that this node applied from the log", applied.txns),
+    ] {
+        page.counter(name, help, value)?;
+    }
+    Ok(())
+}
+
+/// How barriers, logins and health checks have ended.
+fn outcomes(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
+    page.counter(
+        "etcd_server_slow_read_indexes",
+        "ReadIndex rounds for clients of etcd that took 500 ms or longer, including the wait until the index was applied",
+        status.slow_barriers,
+    )?;
+    page.counter(
+        "etcd_server_read_indexes_failed",
+        "ReadIndex rounds for clients of etcd that failed",
+        status.failed_barriers,
+    )?;
+    page.counter(
+        "raft_failed_logins",
+        "Logins whose user or password was refused",
+        status.failed_logins,
+    )?;
+    // These only rise, but etcd's names lack the suffix that a counter has in OpenMetrics.
+    page.gauge(
+        "etcd_server_health_success",
+        "Requests for /health that succeeded since startup",
+        status.health_successes,
+    )?;
+    page.gauge(
+        "etcd_server_health_failures",
+        "Requests for /health that failed since startup",
+        status.health_failures,
+    )
 }

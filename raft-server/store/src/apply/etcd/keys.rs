@@ -52,6 +52,7 @@ fn run(executor: &mut Executor<'_>, path: &Path<'_>) -> Result<TxnResponse, Call
     for step in &path.steps {
         let response = match step {
             Step::Op(Request::RequestRange(range)) => {
+                executor.counts.ranges += 1;
                 let (view, newest) = (executor.store.view(), executor.revision());
                 Response::ResponseRange(reads::range(&view, range, newest, &mut executor.budget)?)
             }

@@ -120,6 +120,7 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -
     let step = keys.iter().take(keys_max).take_while(fits).count();
     let ending_from = keys.drain(step..).next();
     let at = store.state.revision.next();
+    store.unreported.operations.deletes += keys.len() as u64;
     for key in &keys {
         // The values may have gigabytes. The sweep looks them up.
         store.remove(key, Before { lease: LeaseId::new(lease.id), value_bytes: None }, at);
