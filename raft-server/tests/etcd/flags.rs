@@ -250,6 +250,8 @@ fn three_members_with_plain_peers_replace_one_at_its_address() {
     members.ok(0, "", "cluster/member/remove", &json!({ "ID": old }));
     assert_ne!(members.join(2, 1, false), old);
     members.until_voters(&[0, 1, 2]);
+    let logs: String = (0..3).map(|member| members.log(member)).collect();
+    assert!(!logs.contains("is the name of this node itself"), "{logs}");
     members.kill(0);
     members.assert_value(2, "", "1");
     members.put(2, "2");

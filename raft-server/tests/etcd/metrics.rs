@@ -1,5 +1,6 @@
 //! The metrics of watches, leases and requests.
 
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::nodes::{Nodes, bytes};
@@ -150,6 +151,24 @@ fn read_without_a_quorum_is_counted_as_slow_and_failed() {
     assert_ne!(nodes.post(1, "kv/range", &json!({ "key": bytes("a") })).0, 200);
     let have_risen = || counts().iter().zip(before).all(|(now, before)| *now > before);
     until_true(have_risen, || format!("{before:?}, and then {:?}", counts()));
+}
+
+#[test]
+fn leader_that_was_paused_counts_its_late_heartbeats() {
+    let nodes = Nodes::started(3);
+    // The leader may change before it is paused.
+    let pause_leader = || {
+        let leader = nodes.leader();
+        let metric = |node, name: &str| metric_in(&nodes.get(node, "/metrics").text(), name);
+        let before = metric(leader, "etcd_server_heartbeat_send_failures_total");
+        nodes.cluster.signal(leader, Signal::STOP);
+        let is_replaced = || ![0, leader].contains(&metric(leader % 3 + 1, "raft_leader_id"));
+        until_true(is_replaced, || "no other leader is elected".to_owned());
+        nodes.cluster.signal(leader, Signal::CONT);
+        nodes.wait_until_ready(leader);
+        metric(leader, "etcd_server_heartbeat_send_failures_total") > before
+    };
+    until_true(pause_leader, || "no late heartbeat is counted".to_owned());
 }
 
 /// The etcd port is open to every client, and these pages show all members without a login.

@@ -51,7 +51,13 @@ impl Directory {
     /// Logs what a node without a membership, or with an empty log, waits for.
     pub(super) fn log_first_steps(&self, config: &Config) {
         if !self.has_membership {
-            tracing::warn!(target: TARGET, "{}", waiting(config, self.record.identity.incarnation));
+            let line = waiting(config, self.record.identity.incarnation);
+            // With etcd's flags a member is added before it starts, so nothing is left to do.
+            if config.listen.client.is_none() {
+                tracing::info!(target: TARGET, "{line}");
+            } else {
+                tracing::warn!(target: TARGET, "{line}");
+            }
         }
         if self.first_voters > 1 && config.raft.first_election == FirstElection::EveryVoter {
             tracing::info!(target: TARGET, "{EMPTY_LOG}");

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use raft_core::Identity;
+use raft_core::durations::Readable;
 use raft_server_node::{NodeHandle, StopReason};
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::ClientApi;
@@ -71,7 +72,7 @@ impl Server {
             failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => return Err(failure),
             never = supervisor::report_running(&node, self.identity.node, serves) => match never {},
             signal = signals.next() => {
-                tracing::info!(target: TARGET, signal, grace = ?self.grace, "shutting down; a second signal exits at once");
+                tracing::info!(target: TARGET, signal, grace = %Readable(self.grace), "shutting down; a second signal exits at once");
             }
             () = end => {}
         }

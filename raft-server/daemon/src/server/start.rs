@@ -92,7 +92,8 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
         peer = %transport.as_ref().map_or(config.listen.peer, |it| it.local_addr()),
         client = %clients.open_address().map_or_else(|| "off".to_owned(), |it| it.to_string()),
-        http = ?http.as_ref().map(|http| http.address), data = %config.data_dir.display(), "started"
+        http = %http.as_ref().map_or_else(|| "off".to_owned(), |http| http.address.to_string()),
+        data = %config.data_dir.display(), "started"
     );
     if let (Some(directory), Some(transport)) = (directory, &transport) {
         directory.log_first_steps(config);

@@ -91,7 +91,7 @@ impl EventLog {
             | Event::SnapshotInstalled { .. }
             | Event::SnapshotDiscarded { .. } => record_snapshot(&event),
             Event::MembershipInForce { version, membership } => {
-                self.members = Some(membership.members().into_iter().collect());
+                self.members = Some(membership.members());
                 log_membership(version, &membership);
             }
             Event::SettingsContradicted { version, rule } => {

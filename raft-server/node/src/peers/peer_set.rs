@@ -293,12 +293,16 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_nanos(10);
 
-    /// A transport that records its peers and the versions of their configurations.
+    /// A transport that records its peers, the versions of their configurations, and which peers are removed.
     #[derive(Default)]
-    struct Recorder(Mutex<(Vec<PeerAddress>, MembershipVersions)>);
+    struct Recorder(Mutex<(Vec<PeerAddress>, MembershipVersions)>, Mutex<Vec<NodeId>>);
 
     impl Transport for Recorder {
         fn send(&self, _message: Message) {}
+
+        fn set_removed_peers(&self, peers: &[NodeId]) {
+            *self.1.lock().expect("no panic under this lock") = peers.to_vec();
+        }
 
         fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
             self.set_peers_of(peers, MembershipVersions::in_force(membership_version));
@@ -390,6 +394,7 @@ mod tests {
         set.on_membership(LogIndex(3), Arc::new(described(&[1], "a", 5)));
         set.on_membership(LogIndex(4), Arc::new(described(&[1, 4], "b", 5)));
         assert_eq!(recorder.peers(), [peer(3, "a", None), peer(4, "b", None)]);
+        assert_eq!(*recorder.1.lock().expect("no panic under this lock"), [NodeId(3)]);
         set.on_membership(LogIndex(5), Arc::new(described(&[1, 4, 5], "a", 5)));
         assert_eq!(recorder.peers(), [peer(4, "a", None), peer(5, "a", None)]);
     }

@@ -105,7 +105,7 @@ impl EtcdApi {
         for socket in sockets {
             let tls = tls.clone().filter(|_| socket.has_tls());
             let security = if socket.has_tls() { port.config.security } else { Security::Plain };
-            tracing::info!(target: TARGET, address = %socket, ?security, "listening for clients of etcd");
+            tracing::info!(target: TARGET, address = %socket, %security, "listening for clients of etcd");
             accepting
                 .spawn_on(accept(socket, tls, Arc::clone(&places), Arc::clone(&port)), &handle);
         }

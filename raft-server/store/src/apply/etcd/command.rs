@@ -24,7 +24,7 @@ pub(crate) fn apply(
     rules: &'static Rules,
 ) -> Result<Option<Outcome>, ReadError> {
     let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
-    let applied = op.ok_or_else(malformed).and_then(|op| {
+    let applied: Result<_, CallError> = op.ok_or_else(malformed).and_then(|op| {
         let grants = admit(store, account.as_ref(), &op, rules)?;
         let change = if let Op::Auth(auth) = &op { auth.change.as_ref() } else { None };
         let change = change.map(Change::describe);
