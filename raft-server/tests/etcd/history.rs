@@ -84,6 +84,23 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
     assert!(call("kv/put", &large)["header"].is_object());
 }
 
+/// The memory of the write buffers alone is twenty times this quota.
+#[test]
+fn small_quota_holds_about_as_much_as_it_says_and_its_alarm_can_be_cleared() {
+    let nodes = Nodes::started_with(1, "quota_bytes = '128KiB'\n");
+    let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(4 << 10)) });
+    let accepted = (0..64).take_while(|_| nodes.post(1, "kv/put", &put).0 == 200).count();
+    assert!((16..=48).contains(&accepted), "{accepted}");
+    let status = nodes.ok(1, "maintenance/status", &json!({}));
+    assert_eq!(status["errors"], json!(["memberID:1 alarm:NOSPACE "]));
+
+    nodes.ok(1, "kv/compaction", &json!({ "revision": status["header"]["revision"] }));
+    nodes.ok(1, "maintenance/defragment", &json!({}));
+    let disarm = json!({ "action": "DEACTIVATE", "memberID": 1, "alarm": "NOSPACE" });
+    nodes.ok(1, "maintenance/alarm", &disarm);
+    assert_eq!(nodes.post(1, "kv/put", &put).0, 200);
+}
+
 /// With etcd's flags no other command compacts the log.
 #[test]
 fn defragment_removes_a_snapshot_that_is_no_longer_needed() {

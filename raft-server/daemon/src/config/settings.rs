@@ -390,7 +390,7 @@ settings! {
         /// The store size at which this node raises the `NOSPACE` alarm. The cluster then refuses writes until you
         /// disarm the alarm. 0 disables the quota.
         quota_bytes: Size, "RAFT_SERVER_QUOTA_BYTES", Bytes,
-            value(Size(0)), "0, or at least 8MiB; a quota needs the etcd port";
+            value(Size(0)), "0 or more; a quota needs the etcd port";
     }
     "Log compaction and snapshots" {
         /// How many entries log compaction keeps after their effects are durable in the key-value store. They let a

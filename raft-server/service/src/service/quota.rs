@@ -101,6 +101,7 @@ impl Services {
         let Ok(_turn) = timeout_at(self.deadline(), self.0.quota.raising.lock()).await else {
             return;
         };
+        self.0.quota.full_at.store(self.0.reader.revision().get(), Relaxed);
         if self.0.reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)) {
             return;
         }
@@ -124,7 +125,8 @@ impl Services {
         loop {
             self.0.node.sleep_at_most(INTERVAL).await;
             // After the alarm is disarmed, only a write raises it again.
-            let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision;
+            let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision
+                && revision.get() != self.0.quota.full_at.load(Relaxed);
             let size = quota.map(|quota| (self.measure(), quota));
             let is_tight = size.is_some_and(|(size, quota)| {
                 needs_full_sweep(size, reader.figures().used_bytes, quota)

@@ -84,6 +84,8 @@ pub(super) struct State {
 pub(super) struct Quota {
     /// The size of the store when it was measured, and the writes of this member since.
     pub(super) size_bytes: AtomicU64,
+    /// The revision at which this member has last found the store full.
+    pub(super) full_at: AtomicU64,
     /// Held while the alarm is being raised.
     pub(super) raising: Mutex<()>,
     /// The last look at a store that has reached its quota.
@@ -148,6 +150,7 @@ impl Services {
             budgets: Budgets::new(&config.options.limits),
             quota: Quota {
                 size_bytes: reader.size_bytes().into(),
+                full_at: AtomicU64::new(0),
                 raising: Mutex::new(()),
                 latest: watch::Sender::default(),
                 overrun: watch::Sender::default(),

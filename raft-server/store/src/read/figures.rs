@@ -79,13 +79,12 @@ impl KvReader {
 impl Database {
     /// As [`KvReader::size_bytes`].
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.family_bytes(VERSIONS) + self.record_bytes()
+        self.bytes_of(self.record_families().chain([VERSIONS]))
     }
 
     /// The part of that which is not versions.
     pub(crate) fn record_bytes(&self) -> u64 {
-        let of_indexes = self.is_upgraded().then(|| self.family_bytes(DEFAULT_COLUMN_FAMILY_NAME));
-        self.family_bytes(SESSIONS) + of_indexes.unwrap_or(0)
+        self.bytes_of(self.record_families())
     }
 
     /// The write buffers of a column family.
@@ -93,8 +92,19 @@ impl Database {
         self.property(family, "rocksdb.cur-size-all-mem-tables")
     }
 
-    fn family_bytes(&self, family: &str) -> u64 {
-        self.property(family, "rocksdb.live-sst-files-size") + self.buffered_bytes(family)
+    fn record_families(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.is_upgraded().then_some(DEFAULT_COLUMN_FAMILY_NAME).into_iter().chain([SESSIONS])
+    }
+
+    /// A write buffer takes a megabyte for its first record, which is more than a small quota. So the buffers count for
+    /// no more than what was written to them.
+    fn bytes_of(&self, families: impl Iterator<Item = &'static str>) -> u64 {
+        let (mut stored, mut buffered) = (0, 0);
+        for family in families {
+            stored += self.property(family, "rocksdb.live-sst-files-size");
+            buffered += self.buffered_bytes(family);
+        }
+        stored + self.unflushed_bytes().min(buffered)
     }
 }
 

@@ -183,7 +183,7 @@ impl KvReader {
         self.database().sweep_ended()
     }
 
-    /// Space that the store's files and write buffers take up, in bytes. Replaced ones that a read still uses do not count.
+    /// The bytes of the store's files, and of the data in its write buffers. Replaced files that a read still uses do not count.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.database().size_bytes()

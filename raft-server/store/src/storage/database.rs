@@ -78,6 +78,9 @@ pub(crate) struct Database {
     written_applied: AtomicU64,
     /// The applied index that survives a crash. Never falls.
     durable_applied: AtomicU64,
+    /// The bytes of all batches since the database was opened, and of those before the last flush.
+    batch_bytes: AtomicU64,
+    flushed_bytes: AtomicU64,
     skipped_to: AtomicU64,
     /// Whether a command of version 3 is written.
     is_upgraded: AtomicBool,
@@ -122,6 +125,8 @@ impl Database {
             keys: AtomicU64::new(0),
             written_applied: AtomicU64::new(0),
             durable_applied: AtomicU64::new(0),
+            batch_bytes: AtomicU64::new(0),
+            flushed_bytes: AtomicU64::new(0),
             skipped_to: AtomicU64::new(0),
             is_upgraded: AtomicBool::new(false),
             recent: RecentVersions::new(options.block_cache_bytes / 2),
@@ -159,16 +164,12 @@ impl Database {
 
     /// Writes records of a restored state, which may be lost until [`Database::finish_restore`].
     pub(crate) fn write_restored(&self, batch: WriteBatch) -> Result<(), ReadError> {
-        self.db
-            .write_opt(batch, &self.unlogged)
-            .map_err(|source| ReadError::io("writing a restored state", source))
+        self.buffer(batch).map_err(|source| ReadError::io("writing a restored state", source))
     }
 
     /// Writes records that only the sweep reads. A crash may undo that.
     pub(crate) fn write_samples(&self, batch: WriteBatch) -> Result<(), ReadError> {
-        self.db
-            .write_opt(batch, &self.unlogged)
-            .map_err(|source| ReadError::io("recording superseded versions", source))
+        self.buffer(batch).map_err(|source| ReadError::io("recording superseded versions", source))
     }
 
     /// Makes the restored records and their state record durable, and publishes that state.
@@ -329,11 +330,24 @@ impl Database {
     ) -> Result<(), rocksdb::Error> {
         let revision = state.revision.get();
         self.writing.store(revision, Ordering::Release);
-        self.recent.write(changes, || self.db.write_opt(batch, &self.unlogged))?;
+        self.recent.write(changes, || self.buffer(batch))?;
         self.written.store(revision, Ordering::Release);
         self.publish_counts(state);
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
         Ok(())
+    }
+
+    fn buffer(&self, batch: WriteBatch) -> Result<(), rocksdb::Error> {
+        let bytes = batch.size_in_bytes() as u64;
+        self.db.write_opt(batch, &self.unlogged)?;
+        self.batch_bytes.fetch_add(bytes, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// The bytes of the batches since the last [`Database::flush`]. RocksDB may have flushed some of them by itself.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        let flushed = self.flushed_bytes.load(Ordering::Acquire);
+        self.batch_bytes.load(Ordering::Acquire).saturating_sub(flushed)
     }
 
     /// The applied index that survives a crash: that of the last write before the last flush.
@@ -436,12 +450,14 @@ impl Database {
     /// Writes everything before this call to table files, and makes it durable.
     pub(crate) fn flush(&self) -> Result<(), ReadError> {
         let applied = self.written_applied.load(Ordering::Acquire);
+        let bytes = self.batch_bytes.load(Ordering::Acquire);
         let names = [DEFAULT_COLUMN_FAMILY_NAME, VERSIONS, SESSIONS];
         let families = names.map(|name| self.db.cf_handle(name).expect("opened with the database"));
         self.db
             .flush_cfs_opt(&families.each_ref(), &FlushOptions::default())
             .map_err(|source| ReadError::io("writing table files", source))?;
         self.durable_applied.fetch_max(applied, Ordering::AcqRel);
+        self.flushed_bytes.fetch_max(bytes, Ordering::AcqRel);
         Ok(())
     }
 

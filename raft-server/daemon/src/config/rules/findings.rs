@@ -125,8 +125,6 @@ pub enum Problem {
          or a login, run a collector beside the node"
     )]
     TraceEndpoint(String),
-    #[error("quota_bytes is {0}, but must be at least 8MiB, or 0 for no quota")]
-    SmallQuota(u64),
     #[error(
         "quota_bytes needs the port for clients of etcd, where its alarm is disarmed: set listen_etcd"
     )]

@@ -9,9 +9,6 @@ use super::findings::{Findings, Problem, Warning};
 use crate::config::auto_compaction::{CompactionMode, CompactionRetention};
 use crate::config::settings::Settings;
 
-/// An empty store takes a part of this for its write buffers.
-const QUOTA_BYTES_MIN: u64 = 8 << 20;
-
 /// Adds both to options that have the URLs of the member.
 pub(super) fn history(settings: &Settings, options: &mut ServiceOptions, findings: &mut Findings) {
     let retention = settings.auto_compaction_retention.unwrap_or(CompactionRetention::Number(0));
@@ -29,11 +26,8 @@ pub(super) fn history(settings: &Settings, options: &mut ServiceOptions, finding
         }
     };
     options.quota_bytes = settings.quota_bytes.map(|size| size.0).filter(|bytes| *bytes > 0);
-    if let Some(bytes) = options.quota_bytes {
-        findings.problems.extend((bytes < QUOTA_BYTES_MIN).then_some(Problem::SmallQuota(bytes)));
-        findings
-            .problems
-            .extend(options.client_urls.is_empty().then_some(Problem::QuotaWithoutPort));
+    if options.quota_bytes.is_some() && options.client_urls.is_empty() {
+        findings.problems.push(Problem::QuotaWithoutPort);
     }
 }
 
@@ -75,10 +69,9 @@ mod tests {
     }
 
     #[test]
-    fn quota_needs_room_for_an_empty_store_and_the_port_that_disarms_its_alarm() {
+    fn quota_needs_the_port_that_disarms_its_alarm() {
         let (options, findings) = checked("quota_bytes = 0");
         assert_eq!((options.quota_bytes, findings.problems), (None, vec![]));
-        let expected = [Problem::SmallQuota(1_024), Problem::QuotaWithoutPort];
-        assert_eq!(checked("quota_bytes = '1KiB'").1.problems, expected);
+        assert_eq!(checked("quota_bytes = '1KiB'").1.problems, [Problem::QuotaWithoutPort]);
     }
 }
