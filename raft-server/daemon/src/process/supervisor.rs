@@ -2,6 +2,11 @@
 //! sent.
 
 use std::convert::Infallible;
+use std::ffi::OsStr;
+use std::io;
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
 use raft_core::{NodeId, RoleKind};
@@ -15,6 +20,8 @@ const TARGET: &str = "raft_server::supervisor";
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a check has found that the node does not serve yet.
 const CHECK_PAUSE: Duration = Duration::from_millis(100);
+/// How long a notification waits for room in the socket.
+const SEND_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long systemd is asked to wait for the next report.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -45,7 +52,7 @@ pub(crate) async fn report_running<F: Future<Output = bool>>(
     is_ready: impl Fn() -> F,
 ) -> Infallible {
     let mut reported: Option<Instant> = None;
-    while std::env::var_os("NOTIFY_SOCKET").is_some() && !is_ready().await {
+    while !is_ready().await {
         if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
             reported = Some(Instant::now());
             let leadership = node.leadership();
@@ -96,7 +103,43 @@ fn extension(time: Duration) -> NotifyState<'static> {
 }
 
 fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(false, states) {
+    let Some(name) = std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty()) else {
+        return;
+    };
+    let message: String = states.iter().map(|state| state.to_string() + "\n").collect();
+    if let Err(error) = send(&name, &message) {
         tracing::warn!(target: TARGET, %error, "cannot notify systemd at the socket that NOTIFY_SOCKET names");
+    }
+}
+
+fn send(name: &OsStr, message: &str) -> io::Result<()> {
+    let socket = UnixDatagram::unbound()?;
+    socket.set_write_timeout(Some(SEND_TIME_MAX))?;
+    socket.send_to_addr(message.as_bytes(), &address(name)?).map(drop)
+}
+
+/// A name that begins with `@` is in the abstract namespace, which `sd_notify::notify` would take for a path.
+fn address(name: &OsStr) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+        return SocketAddr::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(name)
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn notification_reaches_a_socket_in_the_abstract_namespace() {
+        use super::*;
+
+        let name = format!("raft-notify-{}", fastrand::u64(..));
+        let bound = SocketAddr::from_abstract_name(&name).unwrap();
+        let systemd = UnixDatagram::bind_addr(&bound).unwrap();
+        send(OsStr::new(&format!("@{name}")), "READY=1\n").unwrap();
+        let mut message = [0; 16];
+        let length = systemd.recv(&mut message).unwrap();
+        assert_eq!(&message[..length], b"READY=1\n");
     }
 }

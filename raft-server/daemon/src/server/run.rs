@@ -23,6 +23,9 @@ use crate::process::supervisor::{self, Readiness};
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::run";
 
+/// How long the readiness waits for the member list to have this member's name and URLs.
+const PUBLISH_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// A running node with its ports. Dropping it closes the ports at once, and leaves the node running while a handle
 /// of it exists.
 #[derive(Debug)]
@@ -64,8 +67,7 @@ impl Server {
         let has_native_port = self.clients.open_address().is_some();
         let watched = &self.watched;
         let serves = move || async move {
-            readiness == Readiness::PortsOpen
-                || probe::check(watched.get(), Check::LinearizableRead, true).await.is_ok()
+            readiness == Readiness::PortsOpen || announce_if_serving(watched.get()).await
         };
         tokio::select! {
             reason = node.stopped() => return Err(self.on_stop(&reason)),
@@ -121,4 +123,14 @@ impl Server {
         tracing::info!(target: TARGET, "shut down");
         Ok(())
     }
+}
+
+/// Whether the node serves a linearizable read. If so, logs the words by which scripts know that etcd is ready.
+async fn announce_if_serving(watched: Option<&Watched>) -> bool {
+    let serves = probe::check(watched, Check::LinearizableRead, true).await.is_ok();
+    let Some(watched) = watched.filter(|_| serves) else { return false };
+    let _ = tokio::time::timeout(PUBLISH_TIME_MAX, watched.services.until_published()).await;
+    tracing::info!(target: TARGET, "ready to serve client requests");
+    tracing::info!(target: TARGET, "serving client traffic");
+    true
 }

@@ -139,6 +139,15 @@ impl ServicesMonitor {
         Services(state, batches).overview_of(member).await
     }
 
+    /// Waits until the store has the client URLs of this member. The caller limits the time.
+    #[doc(hidden)]
+    pub async fn until_published(&self) {
+        let Some((state, batches)) = self.0.upgrade().zip(self.1.upgrade()) else { return };
+        let (own, services) = (state.config.node, Services(state, batches));
+        let has_urls = || services.record_of(own).is_some_and(|it| !it.client_urls.is_empty());
+        services.until_in_tables(has_urls).await;
+    }
+
     /// Why the corruption check keeps clients from this member, if it does.
     #[must_use]
     pub fn state_problem(&self) -> Option<String> {
