@@ -47,7 +47,16 @@ pub(crate) fn run_node<End: Future<Output = ()>>(
     end: impl FnOnce(NodeHandle) -> End,
 ) -> Result<(), Failure> {
     let mut environment = Environment::default();
-    environment.log_level = Some(telemetry::start(&config.log));
+    environment.log_level = Some(telemetry::start(&config));
+    let logs_to_stderr = telemetry::logs_to_stderr(&config);
+    if readiness == Readiness::Serving {
+        tracing::info!(
+            target: TARGET,
+            member = %config.services.name,
+            "snapshot-catchup-entries" = config.raft.compaction.kept_entries_max,
+            "starting in the place of etcd"
+        );
+    }
     for warning in warnings {
         tracing::warn!(target: TARGET, "{warning}");
     }
@@ -87,6 +96,9 @@ pub(crate) fn run_node<End: Future<Output = ()>>(
     // Tasks and blocking reads keep the stores open, here and on the threads of the handshakes.
     runtime.shutdown_timeout(grace);
     server::wait_until_closed(&data_dir, grace);
+    if let (Err(failure), false) = (&outcome, logs_to_stderr) {
+        tracing::error!(target: TARGET, "{failure}");
+    }
     outcome
 }
 

@@ -187,6 +187,7 @@ fn member_is_ready_for_systemd_once_it_serves() {
     members.spawn(0, command.arg(&cluster).env("NOTIFY_SOCKET", members.path("notify")));
     let alone = systemd.until(|it| it.contains("knows no leader"));
     assert!(!alone.contains("READY") && !alone.contains("EXTEND"), "{alone}");
+    assert!(!members.log(0).contains("ready to serve"), "{}", members.log(0));
     members.start(1, &cluster);
     let ready = systemd.until(|it| it.starts_with("READY=1"));
     assert!(!ready.contains("knows no leader"), "{ready}");
@@ -215,7 +216,8 @@ fn one_member_starts_from_variables_with_a_password_and_again_from_a_file() {
     members.ok(0, "", "auth/user/grant", &json!({ "user": "root", "role": "root" }));
     members.ok(0, "", "auth/enable", &json!({}));
     let log = members.log(0);
-    assert_eq!(log.matches("--snapshot-count has no effect").count(), 1, "{log}");
+    let notes = log.lines().filter(|line| line.contains("--snapshot-count has no effect"));
+    assert_eq!(notes.count(), 1, "{log}");
     assert!(log.contains(r#""client":"off""#), "{log}");
 
     // The initial flags no longer count, and the file replaces the flags.

@@ -18,6 +18,7 @@ mod metrics;
 pub(crate) mod migration;
 pub(crate) mod nodes;
 mod peculiarities;
+mod ports_and_logs;
 mod probes;
 mod range_stream;
 mod released_types;

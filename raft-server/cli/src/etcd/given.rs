@@ -9,7 +9,7 @@ use super::flag::{Flag, Kind, Value};
 use super::table;
 
 /// Flags with their values. The translation takes them out, so that none is lost unnoticed.
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(super) struct Given {
     values: BTreeMap<&'static str, (&'static Flag, Value)>,
     /// What is to be logged.
@@ -92,6 +92,11 @@ impl Given {
             item.split_once('=').ok_or_else(|| format!("write `{item}=true` or `{item}=false`"))?;
         let gate = table::all().find(|flag| flag.kind == Kind::Gate && flag.name == name.trim());
         self.set(gate.ok_or_else(|| format!("etcd has no feature gate `{name}`"))?, value.trim())
+    }
+
+    /// Whether a flag is given, other than as false. It is not taken.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.values.get(name).is_some_and(|(_, value)| *value != Value::Switch(false))
     }
 
     /// Takes all flags that are left.

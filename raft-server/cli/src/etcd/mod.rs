@@ -6,6 +6,7 @@ mod etcd_data;
 mod flag;
 mod given;
 mod joining;
+mod log;
 mod place;
 mod reference;
 mod removal;

@@ -13,7 +13,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("config-file", Text, Honoured("a YAML file that replaces all other flags and `ETCD_*` variables")),
         flag("version", Switch, Honoured("prints the etcd API version and this program's version")),
         flag("listen-peer-urls", Text, Honoured("`listen_peer`, for UDP and TCP; `0.0.0.0` also listens on IPv6. The node binds only one URL: the advertised URL, or else the first URL that is not on loopback. Unix sockets are not supported")),
-        flag("listen-client-urls", Text, Honoured("`etcd_listen_urls`")),
+        flag("listen-client-urls", Text, Honoured("`etcd_listen_urls`. An address that is listed with `http://` and `https://` serves both; as in etcd, its clients without TLS need no certificate")),
         flag("listen-client-http-urls", Text, Honoured("added to `etcd_listen_urls`; every URL serves both gRPC and HTTP")),
         flag("advertise-client-urls", Text, Honoured("`etcd_url`")),
         flag("heartbeat-interval", Number, Honoured("`heartbeat_interval`; default 100 ms")),
@@ -77,7 +77,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
     ("Peer security", &[
         flag("peer-cert-file", Text, Honoured("`tls_certificate`")),
         flag("peer-key-file", Text, Honoured("`tls_key`")),
-        flag("peer-trusted-ca-file", Text, Honoured("`tls_ca`, with `peer_identity = \"address\"`. Required with `--peer-cert-file`")),
+        flag("peer-trusted-ca-file", Text, Honoured("`tls_ca`, with `peer_identity = \"address\"`. Required with `--peer-cert-file`, unless the peer URL is on loopback")),
         flag("peer-client-cert-auth", Switch, Honoured("always on with `--peer-trusted-ca-file`, and refused without that flag")),
         flag("peer-crl-file", Text, Honoured("`tls_crl`. Refused without `--peer-trusted-ca-file`")),
         flag("peer-cert-allowed-cn", Text, Honoured("`peer_allowed_cn`. Refused without `--peer-trusted-ca-file`")),
@@ -97,7 +97,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("unsafe-no-fsync", Switch, NoEffect("every write is fsynced")),
         flag("wal-dir", Text, NoEffect("the Raft log is always in the data directory")),
         flag("snapshot-count", Number, NoEffect(LOG)),
-        flag("max-snapshots", Number, NoEffect(LOG)),
+        flag("max-snapshots", Number, NoEffect("a snapshot is kept only while it is needed. In etcd, --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8")),
         flag("max-wals", Number, NoEffect(LOG)),
         flag("backend-batch-interval", Time, NoEffect(BOLT)),
         flag("backend-batch-limit", Number, NoEffect(BOLT)),
@@ -111,24 +111,24 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("max-request-bytes", Number, Honoured("`etcd_request_bytes_max`; a value above 15 MiB is reduced to 15 MiB, and logged")),
         flag("max-txn-ops", Number, Honoured("`etcd_txn_operations_max`; a value above 65,536 is reduced to 65,536, and logged")),
         flag("watch-progress-notify-interval", Time, Honoured("`etcd_progress_interval`")).or("experimental-watch-progress-notify-interval"),
-        flag("max-concurrent-streams", Number, Honoured("refused if below 16,384: a connection may always have 16,384 streams")),
+        flag("max-concurrent-streams", Number, Honoured("`etcd_streams_max`, for each HTTP/2 connection; a value above 100,000 is reduced to 100,000, and logged. JSON requests do not share one limit, as they do in etcd")),
         flag("grpc-keepalive-min-time", Time, NoEffect("clients may ping at any rate")),
         flag("grpc-keepalive-interval", Time, NoEffect(PINGS)),
         flag("grpc-keepalive-timeout", Time, NoEffect(PINGS)),
         flag("experimental-wait-cluster-ready-timeout", Time, NoEffect("the node opens its ports without waiting for a quorum")),
     ]),
     ("Logging and metrics", &[
-        flag("listen-metrics-urls", Text, Honoured("`listen_http`, which also serves `/v1/status`, `/dashboard` and `/v1/overview`, without authentication. Only `http://` URLs are accepted")),
+        flag("listen-metrics-urls", Text, Honoured("`listen_http`, which also serves `/v1/status`, `/dashboard` and `/v1/overview`, without authentication. `https://` URLs set `listen_https`, and use the flags for client security. Unix sockets are not supported")),
         flag("log-level", Text, Honoured("`log_level`; `panic` and `fatal` map to `error`")),
         flag("debug", Switch, Honoured("`log_level = \"debug\"`")),
-        flag("log-format", Text, Honoured("`log_format`; default `json`. The JSON fields differ from etcd's")),
+        flag("log-format", Text, Honoured("`log_format`; default `json`. JSON lines also have etcd's fields `ts`, `caller` and `msg`; `level` is in capitals")),
         flag("warning-unary-request-duration", Time, Honoured("`slow_request_time`; default 300ms")).or("experimental-warning-unary-request-duration"),
         flag("warning-apply-duration", Time, NoEffect("the log line for a slow request shows the time of each stage")).or("experimental-warning-apply-duration"),
-        flag("logger", Text, NoEffect(STDERR)),
-        flag("log-outputs", Text, NoEffect(STDERR)).or("log-output"),
+        flag("logger", Text, NoEffect("there is only one logger")),
+        flag("log-outputs", Text, Honoured("`log_outputs`; `default` and `systemd/journal` mean stderr")).or("log-output"),
         flag("log-package-levels", Text, NoEffect("it refers to etcd's Go packages")),
-        flag("enable-log-rotation", Switch, NoEffect(STDERR)),
-        flag("log-rotation-config-json", Text, NoEffect(STDERR)),
+        flag("enable-log-rotation", Switch, Honoured("`log_rotation_bytes`; default 100 MiB")),
+        flag("log-rotation-config-json", Text, Honoured("`maxsize`, `maxbackups` and `maxage` set `log_rotation_bytes`, `log_rotation_files` and `log_rotation_age`. `compress` and `localtime` have no effect")),
         flag("metrics", Text, NoEffect("all metrics are always served")),
         flag("enable-pprof", Switch, NoEffect("pprof profiles only Go programs")),
         flag("enable-distributed-tracing", Switch, NoEffect(TRACES)).or("experimental-enable-distributed-tracing"),
@@ -153,7 +153,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
     ]),
     ("v2 API and obsolete flags", &[
         flag("enable-v2", Switch, NoEffect(V2)),
-        flag("v2-deprecation", Text, NoEffect(V2)),
+        flag("v2-deprecation", Text, NoEffect("the v2 API is not supported. In etcd, --v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input")),
         flag("experimental-enable-v2v3", Text, NoEffect(V2)),
         flag("proxy", Text, Refused(&["off"], "this program has no proxy mode")),
         flag("proxy-failure-wait", Number, NoEffect(V2)),
@@ -195,7 +195,6 @@ const NO_DISCOVERY: &str = "no discovery service is contacted";
 const NO_GATEWAY: &str = "a node does not connect to its own client URLs";
 const PEER_TIMERS: &str = "peer connections use their own timeouts";
 const PINGS: &str = "an idle connection is probed every 30 seconds";
-const STDERR: &str = "the log is written to stderr";
 const SWEEP: &str = "compaction runs in the background, without blocking writes";
 const TRACES: &str = "set `RAFT_SERVER_TRACE_ENDPOINT` to export traces over HTTP";
 const V2: &str = "the v2 API is not supported";

@@ -1,22 +1,26 @@
 //! Translates etcd's flags into settings, except for the ids and the members.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_server_daemon::config::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
+use raft_server_daemon::config::{
+    ETCD_REQUEST_BYTES_MAX, ETCD_STREAMS_MAX, ETCD_TXN_OPERATIONS_MAX,
+};
 use rustix::net::sockopt::ipv6_v6only;
 
 use super::auto_tls::AutoTls;
 use super::flag::{Flag, Kind, Treatment, Value};
 use super::given::Given;
+use super::log;
 use super::place::Initial;
 use super::security::{self, Exposure};
 use super::translation::{Translation, span};
-use super::url::{Url, of_unix_socket};
+use super::url::{Url, differ_only_in_tls, of_unix_socket};
 
-/// The streams of a connection of the etcd port.
-const STREAMS_MAX: i64 = 16_384;
+/// Scripts and tests wait for the words in parentheses.
+const METRICS_WITHOUT_CERTIFICATE: &str = "https:// in --listen-metrics-urls needs --cert-file and --key-file (in etcd's \
+    words: client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url)";
 
 /// What the flags mean.
 #[derive(Debug)]
@@ -44,17 +48,12 @@ pub(super) fn translate(mut given: Given) -> Result<Translated, String> {
     let (initial, exposure) = peer_urls(&mut given, &mut out, name)?;
     security::of_peers(&mut given, &mut out, exposure)?;
     let exposure = client_urls(&mut given, &mut out)?;
+    let exposure = metrics_urls(&mut given, &mut out, exposure, &data_dir)?;
     let auto_tls = security::of_clients(&mut given, &mut out, exposure, &data_dir)?;
-    metrics_urls(&mut given, &mut out)?;
     timers(&mut given, &mut out)?;
     storage(&mut given, &mut out);
     limits(&mut given, &mut out);
-    log(&mut given, &mut out)?;
-    if given.number("max-concurrent-streams").is_some_and(|it| (1..STREAMS_MAX).contains(&it)) {
-        return Err(format!(
-            "--max-concurrent-streams is refused: a connection may have {STREAMS_MAX} streams"
-        ));
-    }
+    log::translate(&mut given, &mut out)?;
     for (flag, value) in given.rest() {
         by_table(flag, value, &mut out, &mut given.notes)?;
     }
@@ -110,7 +109,9 @@ fn peer_urls(
     let bound = listen.iter().find(|url| is_local && advertised.contains(url));
     let bound = bound.or_else(|| listen.iter().min_by_key(rank)).expect("a list has an item");
     out.set("listen_peer", LISTEN, with_both_families(bound.socket(LISTEN)?).to_string());
-    let exposure = Exposure::of(has_tls, bound.is_loopback());
+    // Without an authority etcd admits every peer. On loopback that is as safe as http://.
+    let is_unchecked = bound.is_loopback() && has_peer_certificate_alone(given);
+    let exposure = Exposure::of(has_tls && !is_unchecked, bound.is_loopback());
     for url in listen.iter().filter(|url| *url != bound) {
         given
             .notes
@@ -140,6 +141,18 @@ fn peer_urls(
     Ok((initial, exposure))
 }
 
+/// Whether the flags name a certificate for peers, and nothing that restricts who may connect.
+fn has_peer_certificate_alone(given: &Given) -> bool {
+    let restrictions = [
+        "peer-trusted-ca-file",
+        "peer-client-cert-auth",
+        "peer-crl-file",
+        "peer-cert-allowed-cn",
+        "peer-cert-allowed-hostname",
+    ];
+    given.has("peer-cert-file") && !restrictions.into_iter().any(|flag| given.has(flag))
+}
+
 /// For Go, `0.0.0.0` includes IPv6 where the machine has sockets for both families. Charts have no other address.
 fn with_both_families(address: SocketAddr) -> SocketAddr {
     let has_both = || {
@@ -164,8 +177,11 @@ fn client_urls(given: &mut Given, out: &mut Translation) -> Result<Exposure, Str
     let advertised: Vec<_> = advertised.map(|it| of_unix_socket(&it).unwrap_or(it)).collect();
     out.set("etcd_url", ADVERTISE, advertised);
     let further = given.list("listen-client-http-urls").unwrap_or_default();
+    let listen = listen.unwrap_or_else(default);
     let (mut urls, mut is_local) = (Vec::new(), true);
-    for text in listen.unwrap_or_else(default).into_iter().chain(further) {
+    // Each URL as the settings have it, and as it is given.
+    let mut seen: Vec<(String, String)> = Vec::new();
+    for text in listen.iter().chain(&further).cloned() {
         let url = if let Some(url) = of_unix_socket(&text) {
             url
         } else {
@@ -173,6 +189,18 @@ fn client_urls(given: &mut Given, out: &mut Translation) -> Result<Exposure, Str
             is_local &= url.is_loopback();
             format!("{}://{}", url.scheme(), url.socket(LISTEN)?)
         };
+        for (_, other) in seen.iter().filter(|(it, _)| differ_only_in_tls(it, &url)) {
+            // etcd shares a socket only among URLs of one flag that spell its address alike.
+            let is_in_one_flag =
+                [&listen, &further].iter().all(|it| it.contains(other) == it.contains(&text));
+            if !(is_in_one_flag && differ_only_in_tls(other, &text)) {
+                return Err(format!(
+                    "{other} and {text} are one socket, with and without TLS: give each a port of its own, or \
+                     write both in --{LISTEN} with the same host"
+                ));
+            }
+        }
+        seen.push((url.clone(), text));
         if !urls.contains(&url) {
             urls.push(url);
         }
@@ -182,21 +210,30 @@ fn client_urls(given: &mut Given, out: &mut Translation) -> Result<Exposure, Str
     Ok(Exposure::of(has_tls, is_local))
 }
 
-fn metrics_urls(given: &mut Given, out: &mut Translation) -> Result<(), String> {
+/// Takes the exposure of the client URLs. Returns that of all sockets to which the flags for clients apply.
+fn metrics_urls(
+    given: &mut Given,
+    out: &mut Translation,
+    exposure: Exposure,
+    data_dir: &Path,
+) -> Result<Exposure, String> {
     const FLAG: &str = "listen-metrics-urls";
-    let Some(texts) = given.list(FLAG) else { return Ok(()) };
-    let mut addresses = Vec::new();
-    for url in Url::parse_all(FLAG, &texts)? {
-        if url.has_tls {
-            return Err(format!(
-                "--{FLAG}: {} is refused: this port has no TLS; the client URLs serve /metrics with it",
-                url.text
-            ));
-        }
+    let (mut plain, mut secure) = (Vec::new(), Vec::new());
+    for url in Url::parse_all(FLAG, &given.list(FLAG).unwrap_or_default())? {
+        let addresses = if url.has_tls { &mut secure } else { &mut plain };
         addresses.push(url.socket(FLAG)?.to_string());
     }
-    out.set("listen_http", FLAG, addresses);
-    Ok(())
+    out.set_some("listen_http", FLAG, Some(plain).filter(|it| !it.is_empty()));
+    if secure.is_empty() {
+        return Ok(exposure);
+    }
+    if !(given.has("cert-file") && given.has("key-file") || given.has("auto-tls")) {
+        return Err(METRICS_WITHOUT_CERTIFICATE.to_owned());
+    }
+    // TLS for the metrics does not protect the client URLs, so what is refused for these stays refused.
+    security::of_clients(&mut given.clone(), &mut Translation::default(), exposure, data_dir)?;
+    out.set("listen_https", FLAG, secure);
+    Ok(Exposure::Tls)
 }
 
 fn timers(given: &mut Given, out: &mut Translation) -> Result<(), String> {
@@ -237,8 +274,10 @@ fn limits(given: &mut Given, out: &mut Translation) {
     for (key, flag, number_max) in [
         ("etcd_request_bytes_max", "max-request-bytes", ETCD_REQUEST_BYTES_MAX),
         ("etcd_txn_operations_max", "max-txn-ops", ETCD_TXN_OPERATIONS_MAX as u64),
+        ("etcd_streams_max", "max-concurrent-streams", u64::from(ETCD_STREAMS_MAX)),
     ] {
-        let Some(number) = given.number(flag) else { continue };
+        let is_set = |number: &i64| *number > 0 || key != "etcd_streams_max";
+        let Some(number) = given.number(flag).filter(is_set) else { continue };
         let number_max = i64::try_from(number_max).unwrap_or(i64::MAX);
         if number > number_max {
             given.notes.push(format!(
@@ -247,35 +286,6 @@ fn limits(given: &mut Given, out: &mut Translation) {
         }
         out.set(key, flag, number.min(number_max));
     }
-}
-
-fn log(given: &mut Given, out: &mut Translation) -> Result<(), String> {
-    let (level, is_debug) = (given.text("log-level"), given.is_on("debug"));
-    let level = match level.map(|level| level.to_ascii_lowercase()).as_deref() {
-        _ if is_debug => Some("debug".to_owned()),
-        None => None,
-        Some(level @ ("debug" | "info" | "warn" | "error")) => Some(level.to_owned()),
-        Some("dpanic" | "panic" | "fatal") => Some("error".to_owned()),
-        Some(other) => {
-            return Err(format!(
-                "--log-level: `{other}` is not debug, info, warn, error, panic or fatal"
-            ));
-        }
-    };
-    out.set_some("log_level", "log-level", level);
-    let format = match given.text("log-format").as_deref() {
-        None | Some("json") => "json",
-        Some("console") => "text",
-        Some(other) => return Err(format!("--log-format: `{other}` is not json or console")),
-    };
-    out.set("log_format", "log-format", format);
-    let flag = "warning-unary-request-duration";
-    out.set(
-        "slow_request_time",
-        flag,
-        span(given.time(flag).unwrap_or(Duration::from_millis(300))),
-    );
-    Ok(())
 }
 
 #[cfg(test)]
@@ -353,7 +363,10 @@ mod tests {
             "--force-new-cluster",
             "--host-whitelist=a",
             "--bcrypt-cost=12",
-            "--max-concurrent-streams=100",
+            &format!(
+                "{PLAIN} --listen-metrics-urls=https://10.0.0.1:3 --cert-file=c --key-file=k --trusted-ca-file=ca \
+                 --client-cert-auth"
+            ),
         ] {
             let last = line.rsplit(' ').next().unwrap().split('=').next().unwrap();
             let error = translated(line).unwrap_err();
@@ -397,6 +410,37 @@ mod tests {
         );
         let named = translated("--name=a --initial-cluster=default=http://localhost:2380");
         assert!(named.unwrap().initial.listed().unwrap().others.is_empty());
+    }
+
+    #[test]
+    fn socket_is_shared_by_http_and_https_only_where_etcd_shares_it() {
+        let both = "--listen-client-urls=https://localhost:1,http://localhost:1";
+        let expected = "etcd_listen_urls = ['https://127.0.0.1:1', 'http://127.0.0.1:1']";
+        assert_settings(&format!("{TLS} {both}"), expected);
+        for flag in [
+            "--listen-client-urls=https://localhost:1,http://127.0.0.1:1",
+            "--listen-client-http-urls=http://localhost:1",
+        ] {
+            let error = translated(&format!("{TLS} {flag}")).unwrap_err();
+            assert!(error.contains("with and without TLS"), "{error}");
+        }
+    }
+
+    #[test]
+    fn peer_certificate_without_an_authority_is_accepted_only_on_loopback_and_without_restrictions()
+    {
+        let local = format!("{PEER_TLS} --listen-peer-urls=https://127.0.0.1:2");
+        assert_settings(&local, "peer_identity = 'none'");
+        let error = translated(&format!("{local} --peer-client-cert-auth")).unwrap_err();
+        assert!(error.contains("--peer-trusted-ca-file"), "{error}");
+    }
+
+    #[test]
+    fn limit_of_streams_may_be_small_large_or_none() {
+        assert_settings("--max-concurrent-streams=3", "etcd_streams_max = 3");
+        assert_settings("--max-concurrent-streams=4294967295", "etcd_streams_max = 100000");
+        let settings = translated("--max-concurrent-streams=0").unwrap().settings;
+        assert!(!settings.table.contains_key("etcd_streams_max"));
     }
 
     #[test]

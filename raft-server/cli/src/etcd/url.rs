@@ -76,6 +76,15 @@ pub(super) fn of_unix_socket(text: &str) -> Option<String> {
     Some(format!("{scheme}://{}", rest.strip_prefix("//").unwrap_or(rest)))
 }
 
+/// Whether two URLs name one socket, and exactly one of them has TLS. The port 0 is a new socket each time.
+pub(super) fn differ_only_in_tls(one: &str, other: &str) -> bool {
+    let is_secured = |plain: &str, secure: &str| {
+        let has_tls = |(scheme, rest): (&str, &str)| secure == format!("{scheme}s:{rest}");
+        plain.split_once(':').is_some_and(has_tls)
+    };
+    !one.ends_with(":0") && (is_secured(one, other) || is_secured(other, one))
+}
+
 fn socket(authority: &str) -> Option<SocketAddr> {
     let port = authority.strip_prefix("localhost:");
     port.map_or_else(|| authority.parse(), |port| format!("127.0.0.1:{port}").parse()).ok()

@@ -12,7 +12,7 @@ use raft_server_store::access::Access;
 use raft_transport_quic::tls::{PeerRules, TlsFiles};
 
 use super::etcd::EtcdPort;
-use super::log::LogSettings;
+use super::log::{LogOutputs, LogSettings};
 use super::log_store::LogStoreKind;
 use super::member::Member;
 use super::requests::RequestSettings;
@@ -70,8 +70,10 @@ pub struct Config {
     pub(crate) recording_directory_bytes: u64,
     /// Limits on the requests of clients.
     pub clients: ClientSettings,
-    /// The log on stderr.
+    /// The format and the filter of the log.
     pub log: LogSettings,
+    /// Where the log goes.
+    pub(crate) log_outputs: LogOutputs,
     /// Which requests are reported.
     pub requests: RequestSettings,
     /// Threads of the asynchronous runtime.

@@ -8,6 +8,8 @@ use raft_server_node::RecordingOptions;
 
 /// The highest `etcd_request_bytes_max`: a command must fit into a frame between nodes of every release.
 pub const ETCD_REQUEST_BYTES_MAX: u64 = 15 << 20;
+/// The highest `etcd_streams_max`: an identity has no more calls in progress.
+pub const ETCD_STREAMS_MAX: u32 = 100_000;
 /// The highest `etcd_txn_operations_max`. A decoded operation takes far more memory than its bytes.
 pub const ETCD_TXN_OPERATIONS_MAX: usize = 1 << 16;
 /// Whether a node that does not lead forwards writes, by default.

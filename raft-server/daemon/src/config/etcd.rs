@@ -38,7 +38,7 @@ pub enum ClientIdentity {
 /// The port, if it is enabled.
 #[derive(Clone, Debug)]
 pub struct EtcdPort {
-    /// Its sockets: at least one.
+    /// Its sockets: at least one. An address that is listed with and without TLS is one socket for both.
     pub listeners: Vec<EtcdListener>,
     /// How those with TLS are secured; `Plain` if there are none.
     pub security: EtcdSecurity,
@@ -50,6 +50,12 @@ pub struct EtcdPort {
     pub(crate) accepts_plain_passwords: bool,
     /// Whether `0.0.0.0` stands for the addresses of IPv6 too, as in the URLs of etcd.
     pub(crate) binds_both_families: bool,
+    /// The streams of one connection.
+    pub(crate) streams_max: u32,
+    /// Where the pages of the HTTP port are served with this port's TLS.
+    pub(crate) https: Vec<SocketAddr>,
+    /// Whether clients need a certificate there.
+    pub(crate) https_clients: ClientCertificates,
 }
 
 /// One socket of the port.
@@ -75,6 +81,13 @@ impl EtcdPort {
     pub fn tcp_addresses(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.listeners.iter().filter_map(EtcdListener::tcp_address)
     }
+
+    /// Whether the address of one of its listeners is listed both with and without TLS.
+    pub(crate) fn has_both_at(&self, listener: &EtcdListener) -> bool {
+        let is_twin =
+            |it: &EtcdListener| it.address == listener.address && it.has_tls != listener.has_tls;
+        !listener.is_at_any_port() && self.listeners.iter().any(is_twin)
+    }
 }
 
 impl EtcdListener {
@@ -91,6 +104,11 @@ impl EtcdListener {
             _ => return None,
         };
         Some(Self { address, has_tls: scheme.ends_with('s') })
+    }
+
+    /// Whether the system chooses its port.
+    pub(super) fn is_at_any_port(&self) -> bool {
+        self.tcp_address().is_some_and(|it| it.port() == 0)
     }
 
     /// Its address, unless it is a Unix socket.

@@ -29,13 +29,14 @@ pub use auto_compaction::{
     AUTO_COMPACTION_OF_NEW_CLUSTERS, CompactionMode, CompactionRetention, RetentionError,
 };
 pub use checked::{ClientSettings, Config, Listen};
-pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
+pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_STREAMS_MAX, ETCD_TXN_OPERATIONS_MAX};
 pub use etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};
 pub use file::{FileError, read as read_file};
 pub use list::List;
 pub(crate) use load::peer_certificate;
 pub use load::{ConfigError, load, with_defaults};
 pub use log::{LogFilter, LogFormat, LogSettings};
+pub(crate) use log::{LogOutputs, LogPlace, LogRotation};
 pub use log_store::LogStoreKind;
 pub use member::{AddressFault, Member, MemberError, Members, check_advertised};
 pub use peer_identity::PeerIdentityKind;

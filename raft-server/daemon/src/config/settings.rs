@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_core::{ApplyFailurePolicy, CommitNotification, MEMBERS_MAX, Settings as RaftSettings};
 use raft_server_node::QueueLimits;
+use raft_server_service::etcd_port::EtcdApiConfig;
 use raft_server_service::native_port::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
@@ -16,14 +17,14 @@ use serde::Deserialize;
 use super::auth_token::rebase_keys;
 use super::auto_compaction::{CompactionMode, CompactionRetention};
 use super::defaults::{
-    ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RECORDING_BYTES,
-    RECORDING_BYTES_MAX, RECORDING_BYTES_MIN, RECORDINGS, RUNTIME_THREADS_DEFAULT_MAX,
-    RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
-    TCP_FALLBACK, TRACE_ONE_IN,
+    ETCD_REQUEST_BYTES_MAX, ETCD_STREAMS_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES,
+    RECORDING_BYTES, RECORDING_BYTES_MAX, RECORDING_BYTES_MIN, RECORDINGS,
+    RUNTIME_THREADS_DEFAULT_MAX, RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME,
+    SNAPSHOT_BYTES_PER_SECOND, TCP_FALLBACK, TRACE_ONE_IN,
 };
 use super::etcd::{ClientIdentity, EtcdSecurity, rebase_socket};
 use super::list::List;
-use super::log::{LogFilter, LogFormat};
+use super::log::{LogFilter, LogFormat, rebase_output};
 use super::log_store::LogStoreKind;
 use super::member::Members;
 use super::peer_identity::PeerIdentityKind;
@@ -157,6 +158,9 @@ settings! {
         /// addresses or certificate. Other requests get 403, which keeps web pages from reading the port. `/livez`,
         /// `/readyz` and `/health` accept any host.
         listen_http: List, "RAFT_SERVER_LISTEN_HTTP", List, value("off"), "addresses (IP:PORT), or `off`";
+        /// The addresses that serve the pages of `listen_http` with TLS. They use the certificate and the CAs of the etcd
+        /// port. With `etcd_security = "mutual-tls"`, every client needs a certificate, including probes.
+        listen_https: List, "RAFT_SERVER_LISTEN_HTTPS", List, value("off"), "addresses (IP:PORT), or `off`; needs the etcd port";
         /// Make `/readyz` run all of etcd's checks. A learner is then not ready, and `/readyz` on the HTTP port
         /// performs a linearizable read.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
@@ -166,7 +170,8 @@ settings! {
         listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
         /// The URLs to listen on for etcd clients, as an alternative to `listen_etcd`. The host must be an IP address
         /// or `localhost`; `0.0.0.0` also listens on IPv6. Everything after `unix://` or `unixs://` is the path of a
-        /// Unix socket. Only `https` and `unixs` URLs use TLS, and `etcd_security` applies only to them.
+        /// Unix socket. Only `https` and `unixs` URLs use TLS, and `etcd_security` applies only to them. An address
+        /// that is listed with and without TLS serves both kinds of client, and those without TLS need no certificate.
         etcd_listen_urls: List, "RAFT_SERVER_ETCD_LISTEN_URLS", Urls, text("none"),
             "URLs with `http`, `https`, `unix` or `unixs`";
         /// How the etcd port is secured. `mutual-tls`: every client needs a certificate (mTLS). `tls`: clients may also
@@ -445,6 +450,10 @@ settings! {
         /// etcd port.
         etcd_txn_operations_max: usize, "RAFT_SERVER_ETCD_TXN_OPERATIONS_MAX", Number,
             value(ServiceOptions::default().txn_operations_max), format!("1 to {ETCD_TXN_OPERATIONS_MAX}");
+        /// The maximum number of concurrent streams on one HTTP/2 connection to the etcd port. The client holds further
+        /// calls back until a stream ends.
+        etcd_streams_max: u32, "RAFT_SERVER_ETCD_STREAMS_MAX", Number, value(EtcdApiConfig::STREAMS_MAX_DEFAULT),
+            format!("1 to {ETCD_STREAMS_MAX}");
         /// The maximum number of concurrent disk reads for single keys. Range reads have a separate limit of the same
         /// size.
         limit_disk_reads: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
@@ -474,7 +483,20 @@ settings! {
             value(ServiceLimits::default().keep_alives_max), "1 or more";
     }
     "Logging" {
-        /// The format of the log lines that the node writes to stderr.
+        /// Where the node writes its log: `stderr`, `stdout`, or files to append to. If a file cannot be opened, the
+        /// node logs a warning and uses stderr instead.
+        log_outputs: List, "RAFT_SERVER_LOG_OUTPUTS", List, value("stderr"), "`stderr`, `stdout` or paths";
+        /// Rotate a log file before it exceeds this size: `NAME.log` is renamed to `NAME-TIME.log`, with the time in
+        /// UTC. 0 disables rotation.
+        log_rotation_bytes: Size, "RAFT_SERVER_LOG_ROTATION_BYTES", Bytes, value(Size(0)), "0 or more";
+        /// How many rotated log files to keep. Each rotation deletes the oldest files. 0 keeps all files.
+        log_rotation_files: usize, "RAFT_SERVER_LOG_ROTATION_FILES", Number, value(0), "0 or more";
+        /// Each rotation deletes the rotated log files that are older than this. 0 keeps all files.
+        log_rotation_age: Span, "RAFT_SERVER_LOG_ROTATION_AGE", Duration, text("no limit"), "0 or more";
+        /// Add etcd's fields `ts`, `caller` and `msg` to each JSON log line.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        log_etcd_fields: bool, "RAFT_SERVER_LOG_ETCD_FIELDS", Boolean, value(false), "-";
+        /// The format of the log lines.
         log_format: LogFormat, "RAFT_SERVER_LOG_FORMAT", LogFormat, value("text"),
             "`text` or `json`";
         /// Which messages to log: a level, or a list of levels by module, such as `info,raft_transport_quic=debug`.
@@ -556,6 +578,9 @@ impl Settings {
         self.data_dir = self.data_dir.map(|path| directory.join(path));
         for url in self.etcd_listen_urls.iter_mut().flat_map(|urls| &mut urls.0) {
             rebase_socket(url, directory);
+        }
+        for output in self.log_outputs.iter_mut().flat_map(|outputs| &mut outputs.0) {
+            rebase_output(output, directory);
         }
         self.auth_token = self.auth_token.map(|text| rebase_keys(&text, directory));
         let files = [

@@ -12,10 +12,13 @@ use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 
 use super::host_guard::HostGuard;
 use super::pages::{probes, router};
@@ -33,7 +36,7 @@ const PROBES_MAX: usize = 32;
 const HEAD_BYTES_MAX: usize = 8192;
 /// Headers of a request.
 const HEADERS_MAX: usize = 64;
-/// The time limit for a request's head, and for an idle connection between two requests.
+/// The time limit for a TLS handshake, for a request's head, and for an idle connection between two requests.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(10);
 /// The longest lifetime of a connection.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(120);
@@ -66,6 +69,7 @@ fn hint(source: &std::io::Error) -> &'static str {
 pub(crate) struct HttpPort {
     listener: TcpListener,
     address: SocketAddr,
+    tls: Option<Arc<ServerConfig>>,
 }
 
 impl HttpPort {
@@ -74,7 +78,13 @@ impl HttpPort {
         let error = |source| HttpError::Bind { address, source };
         let listener = TcpListener::bind(address).await.map_err(error)?;
         let address = listener.local_addr().map_err(error)?;
-        Ok(Self { listener, address })
+        Ok(Self { listener, address, tls: None })
+    }
+
+    /// The same port, which serves only clients with TLS.
+    pub(crate) fn with_tls(self, mut config: ServerConfig) -> Self {
+        config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        Self { tls: Some(Arc::new(config)), ..self }
     }
 
     /// The bound address.
@@ -100,8 +110,10 @@ impl HttpPort {
                     continue;
                 }
             };
+            let tls = self.tls.clone();
             if let Ok(place) = Arc::clone(&places).try_acquire_owned() {
-                let served = timeout(CONNECTION_TIME_MAX, connection(stream, pages.clone(), true));
+                let served =
+                    timeout(CONNECTION_TIME_MAX, connection(stream, tls, pages.clone(), true));
                 tokio::spawn(async move {
                     let _held = place;
                     let _ = served.await;
@@ -114,13 +126,31 @@ impl HttpPort {
             {
                 oldest.abort();
             }
-            let served = timeout(PROBE_TIME_MAX, connection(stream, probes.clone(), false));
+            let served = timeout(PROBE_TIME_MAX, connection(stream, tls, probes.clone(), false));
             probing.push_back(tokio::spawn(async move { drop(served.await) }));
         }
     }
 }
 
-async fn connection(stream: TcpStream, pages: Router, keep_alive: bool) {
+async fn connection(
+    stream: TcpStream,
+    tls: Option<Arc<ServerConfig>>,
+    pages: Router,
+    keep_alive: bool,
+) {
+    let Some(tls) = tls else { return requests(stream, pages, keep_alive).await };
+    match timeout(HEAD_TIME_MAX, TlsAcceptor::from(tls).accept(stream)).await {
+        Ok(Ok(stream)) => requests(stream, pages, keep_alive).await,
+        Ok(Err(error)) => tracing::debug!(target: TARGET, %error, "a TLS handshake has failed"),
+        Err(_) => tracing::debug!(target: TARGET, "a TLS handshake takes too long"),
+    }
+}
+
+async fn requests(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    pages: Router,
+    keep_alive: bool,
+) {
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .keep_alive(keep_alive)

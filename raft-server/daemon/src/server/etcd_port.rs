@@ -80,6 +80,7 @@ pub(super) fn open(
     (api.certificate, api.ciphers) = (certificate, Some(port.ciphers.clone()));
     api.client_names = port.client_identity.into();
     api.accepts_plain_passwords = port.accepts_plain_passwords;
+    api.streams_max = port.streams_max;
     api.metrics = Some(MetricsPage {
         content_type: METRICS_CONTENT_TYPE,
         text: Arc::new(move || {
@@ -87,7 +88,8 @@ pub(super) fn open(
             Box::pin(async move { metrics_page(watched.get()?).await.ok() })
         }),
     });
-    let sockets = port.listeners.iter().map(|it| bind(port, it)).collect::<Result<_, _>>()?;
+    let listeners = port.listeners.iter().filter(|it| it.has_tls || !port.has_both_at(it));
+    let sockets = listeners.map(|it| bind(port, it)).collect::<Result<_, _>>()?;
     let started = EtcdApi::start_at(sockets, api, services);
     started
         .map(Some)
@@ -104,6 +106,8 @@ fn bind(port: &EtcdPort, listener: &EtcdListener) -> Result<Socket, Failure> {
             (format!("the socket {}", path.display()), Socket::unix(path, listener.has_tls))
         }
     };
+    let socket =
+        if port.has_both_at(listener) { socket.map(Socket::with_and_without_tls) } else { socket };
     socket.map_err(|error| {
         let hint = "stop the process that uses it, such as etcd, or choose another listen_etcd or etcd_listen_urls";
         Failure::new(Exit::Port, format!("cannot listen on {place} for clients of etcd: {error}; {hint}"))

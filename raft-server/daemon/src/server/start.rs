@@ -46,7 +46,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let etcd_files = EtcdFiles::load(config, &mut tasks)?;
     let tls = tls.map_or_else(|| load_certificate(config, &mut tasks), Ok)?;
     let watched = Arc::<OnceLock<Watched>>::default();
-    let http = serve_http(config, &tls, &watched).await?;
+    let http = serve_http(config, &tls, &etcd_files, &watched).await?;
     let (Data { identity, builder, reader }, directory) = match data {
         Some(data) => (data, None),
         None => Directory::open(config).await.map(|(data, found)| (data, Some(found)))?,
@@ -159,6 +159,7 @@ fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdent
 async fn serve_http(
     config: &Config,
     tls: &TlsIdentity,
+    etcd_files: &EtcdFiles,
     watched: &Arc<OnceLock<Watched>>,
 ) -> Result<Option<Http>, Failure> {
     let (mut first, mut task) = (None, JoinSet::new());
@@ -168,6 +169,18 @@ async fn serve_http(
         first.get_or_insert_with(|| port.address());
         let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
         task.spawn(port.serve(Arc::clone(watched), guard));
+    }
+    if let Some(etcd) = config.etcd.as_ref().filter(|etcd| !etcd.https.is_empty()) {
+        let certificate = etcd_files.certificate.clone().unwrap_or_else(|| tls.clone().into());
+        let server = certificate.server_config(etcd.https_clients, &etcd.ciphers);
+        let server = server.map_err(|error| Failure::new(Exit::Config, error))?;
+        for address in &etcd.https {
+            let port =
+                HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
+            first.get_or_insert_with(|| port.address());
+            // A browser compares the host with the certificate, so this port needs no guard.
+            task.spawn(port.with_tls(server.clone()).serve(Arc::clone(watched), None));
+        }
     }
     let Some(address) = first else { return Ok(None) };
     task.spawn(record_history(Arc::clone(watched)));

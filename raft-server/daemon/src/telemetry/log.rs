@@ -1,49 +1,131 @@
-//! The log on stderr, as text or JSON.
+//! The log on stderr, on stdout or in files, as text or JSON.
 //!
 //! Control characters are escaped, so that bytes from a client or peer can neither move the cursor of a
 //! terminal nor forge a log line.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
+use serde_json::{Value, json};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::log_file::LogFile;
 use super::log_level::LogLevel;
-use crate::config::{LogFilter, LogFormat, LogSettings};
+use crate::config::{Config, LogFilter, LogFormat, LogOutputs, LogPlace};
 use crate::terminal::printable::{printable, printable_json};
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::telemetry::log";
+
 /// Starts logging for the whole process. Called once.
-pub fn start(settings: &LogSettings) -> Arc<LogLevel> {
+pub fn start(config: &Config) -> Arc<LogLevel> {
+    let settings = &config.log;
     let (filter, handle) = reload::Layer::new(settings.filter.to_env_filter());
     let filtered = tracing_subscriber::registry().with(filter);
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);
+    let (outputs, failures) = Outputs::open(&config.log_outputs);
     match settings.format {
-        LogFormat::Text => filtered.with(lines.with_writer(EscapedStderr(printable))).init(),
+        LogFormat::Text => filtered.with(lines.with_writer(Escaped(outputs, printable))).init(),
         LogFormat::Json => {
-            filtered.with(lines.json().with_writer(EscapedStderr(printable_json))).init();
+            let escape: Escape =
+                if config.log_outputs.has_etcd_fields { with_etcd_fields } else { printable_json };
+            filtered.with(lines.json().with_writer(Escaped(outputs, escape))).init();
         }
+    }
+    for failure in failures {
+        tracing::warn!(target: TARGET, "{failure}");
     }
     // It fails only without the subscriber, which lasts as long as the process.
     let apply = move |filter: &LogFilter| drop(handle.reload(filter.to_env_filter()));
     Arc::new(LogLevel::new(settings.filter.clone(), Box::new(apply)))
 }
 
+/// Whether the log goes to stderr, where the program also says why it exits.
+pub fn logs_to_stderr(config: &Config) -> bool {
+    config.log_outputs.places.contains(&LogPlace::Stderr)
+}
+
+/// As [`printable_json`], and repeats the time, the target and the message under the names that etcd has for them.
+fn with_etcd_fields(line: &str) -> Cow<'_, str> {
+    let parsed = serde_json::from_str::<Value>(line).ok();
+    let Some((parsed, open)) = parsed.zip(line.strip_suffix('}')) else {
+        return printable_json(line);
+    };
+    let message = json!(parsed["fields"]["message"].as_str().unwrap_or_default());
+    let (time, target) = (&parsed["timestamp"], &parsed["target"]);
+    let line = format!(r#"{open},"ts":{time},"caller":{target},"msg":{message}}}"#);
+    printable_json(&line).into_owned().into()
+}
+
+/// The open outputs of the log.
+#[derive(Default, Debug)]
+struct Outputs {
+    has_stderr: bool,
+    has_stdout: bool,
+    files: Vec<Mutex<LogFile>>,
+}
+
+impl Outputs {
+    /// Stderr takes the place of a file that cannot be opened: that is no reason to keep a node down. Also returns a
+    /// warning for each such file.
+    fn open(settings: &LogOutputs) -> (Self, Vec<String>) {
+        let (mut outputs, mut failures) = (Self::default(), Vec::new());
+        for place in &settings.places {
+            match place {
+                LogPlace::Stderr => outputs.has_stderr = true,
+                LogPlace::Stdout => outputs.has_stdout = true,
+                LogPlace::File(path) => match LogFile::open(path, settings.rotation) {
+                    Ok(file) => outputs.files.push(Mutex::new(file)),
+                    Err(error) => failures.push(format!(
+                        "cannot open the log file {}, so the log goes to stderr: {error}",
+                        path.display()
+                    )),
+                },
+            }
+        }
+        outputs.has_stderr |= !failures.is_empty();
+        (outputs, failures)
+    }
+}
+
+/// An output that fails, such as a file on a full disk, loses the line. The others still get it.
+impl Write for &Outputs {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if self.has_stderr {
+            let _ = io::stderr().write_all(line);
+        }
+        if self.has_stdout {
+            let _ = io::stdout().write_all(line);
+        }
+        for file in &self.files {
+            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let _ = file.append(line, SystemTime::now());
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Escapes the control characters in a line.
 type Escape = fn(&str) -> Cow<'_, str>;
 
-/// Stderr through [`Escaping`].
-#[derive(Clone, Copy, Debug)]
-struct EscapedStderr(Escape);
+/// The outputs through [`Escaping`].
+#[derive(Debug)]
+struct Escaped(Outputs, Escape);
 
-impl<'a> MakeWriter<'a> for EscapedStderr {
-    type Writer = Escaping<io::Stderr>;
+impl<'a> MakeWriter<'a> for Escaped {
+    type Writer = Escaping<&'a Outputs>;
 
     fn make_writer(&'a self) -> Self::Writer {
-        Escaping { inner: io::stderr(), escape: self.0 }
+        Escaping { inner: &self.0, escape: self.1 }
     }
 }
 

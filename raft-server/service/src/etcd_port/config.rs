@@ -67,12 +67,17 @@ pub struct EtcdApiConfig {
     /// Threads of a runtime for the port, so that its clients do not delay Raft. Zero, the default, uses that of
     /// the caller.
     pub threads: usize,
+    /// Concurrent streams of one HTTP/2 connection. Its client holds further calls back.
+    pub streams_max: u32,
     /// Default: none.
     pub metrics: Option<MetricsPage>,
     pub(super) clients: ClientApiConfig,
 }
 
 impl EtcdApiConfig {
+    /// The default of `streams_max`. Kubernetes has a watch for each kind of object.
+    pub const STREAMS_MAX_DEFAULT: u32 = 16_384;
+
     /// A port with the certificate, the roles and the limits of the client port. The ports share the budgets of an identity.
     #[must_use]
     pub const fn new(clients: ClientApiConfig) -> Self {
@@ -83,6 +88,7 @@ impl EtcdApiConfig {
             client_names: ClientNames::Uri,
             accepts_plain_passwords: false,
             threads: 0,
+            streams_max: Self::STREAMS_MAX_DEFAULT,
             metrics: None,
             clients,
         }

@@ -32,7 +32,7 @@ use super::peer::{Peer, Port};
 use super::preface::Begun;
 use super::request;
 use super::request_body::RequestBody;
-use super::socket::Source;
+use super::socket::{Source, Stream};
 use crate::service::{Caller, when_woken};
 
 /// The name by which log filters select this file.
@@ -64,13 +64,25 @@ impl Acceptors {
     }
 }
 
-/// Serves a connection at a TCP port.
-pub(super) async fn serve_tcp(
-    stream: TcpStream,
-    from: Source,
-    tls: Option<Acceptors>,
+/// Serves an accepted connection. `accepts_plain`: the client decides whether it uses `tls`.
+pub(super) async fn serve_accepted(
+    (stream, from): (Stream, Source),
+    (mut tls, accepts_plain): (Option<Acceptors>, bool),
     port: Arc<Port>,
 ) {
+    if accepts_plain {
+        let Ok(Ok(has_tls)) = timeout(HANDSHAKE_TIME_MAX, stream.begins_with_tls()).await else {
+            return;
+        };
+        tls = tls.filter(|_| has_tls);
+    }
+    match stream {
+        Stream::Tcp(stream) => serve_tcp(stream, from, tls, port).await,
+        Stream::Unix(stream) => serve(stream, (from, false), tls, port).await,
+    }
+}
+
+async fn serve_tcp(stream: TcpStream, from: Source, tls: Option<Acceptors>, port: Arc<Port>) {
     // Without it a response may wait for an acknowledgement.
     let _ = stream.set_nodelay(true);
     // HTTP/1.1 has no pings.
@@ -82,7 +94,7 @@ pub(super) async fn serve_tcp(
 }
 
 /// `is_local`: the client has connected to a loopback address.
-pub(super) async fn serve(
+async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     (from, is_local): (Source, bool),
     tls: Option<Acceptors>,
@@ -206,7 +218,11 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
     };
     let connection = async {
         if is_http2 {
-            http2::serve(&stream, closing, |request, reply| accept(&peer, request, reply)).await;
+            let streams_max = peer.port.config.streams_max;
+            http2::serve(&stream, streams_max, closing, |request, reply| {
+                accept(&peer, request, reply)
+            })
+            .await;
         } else {
             Box::pin(serve_http1(stream.clone(), &peer, closing)).await;
         }

@@ -30,8 +30,6 @@ pub(super) const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// An idle connection is probed, so that the watches and locks of a client that is gone end.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const PING_TIME_MAX: Duration = Duration::from_secs(30);
-/// Streams of one connection. Kubernetes has a watch for each kind of object.
-const STREAMS_MAX: u32 = 16_384;
 /// Streams that a client has reset before they were accepted. With more, the connection is closed.
 const RESETS_MAX: usize = 4096;
 /// The same for streams that were reset because their client broke the protocol.
@@ -44,10 +42,12 @@ const UNSENT_BYTES_MAX: usize = 4 << 10;
 /// to begin no further ones.
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &Corked<S>,
+    streams_max: u32,
     closing: impl Future<Output = ()>,
     mut accept: impl FnMut(Request<RequestBody>, SendResponse<Bytes>),
 ) {
-    let Ok(mut connection) = builder().handshake(stream.clone()).await else { return };
+    let handshake = builder().max_concurrent_streams(streams_max).handshake(stream.clone());
+    let Ok(mut connection) = handshake.await else { return };
     let Some(pings) = connection.ping_pong() else { return };
     let (mut closing, mut silent) =
         (pin!(when_woken(closing).fuse()), pin!(when_woken(until_silent(stream, pings))));
@@ -76,7 +76,6 @@ pub(super) fn builder() -> Builder {
     let mut builder = Builder::new();
     builder
         .max_header_list_size(HEAD_BYTES_MAX)
-        .max_concurrent_streams(STREAMS_MAX)
         .max_pending_accept_reset_streams(RESETS_MAX)
         .max_local_error_reset_streams(Some(FAULTY_STREAMS_MAX))
         .max_frame_size(FRAME_BYTES_MAX)
@@ -195,7 +194,7 @@ mod tests {
             let stream = Begun::read(stream, ping.clone()).await.unwrap();
             let (stream, executor) =
                 (Corked::new(stream, Version::HTTP_2, ping), Executor::default());
-            let connection = serve(&stream, closing, |_, reply| {
+            let connection = serve(&stream, 100, closing, |_, reply| {
                 let (response, unsent) = (respond(), Arc::clone(&unsent));
                 executor.execute(Box::pin(async move {
                     answer(reply, pin!(response), &unsent).await;

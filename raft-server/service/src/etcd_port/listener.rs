@@ -17,7 +17,7 @@ use super::config::{EtcdApiConfig, Security};
 use super::connection::{self, Acceptors};
 use super::peer::Port;
 use super::routes;
-use super::socket::{Socket, Stream};
+use super::socket::Socket;
 use crate::service::{ByIdentity, ServiceTasks, Services};
 
 /// The name by which log filters select this file.
@@ -142,6 +142,7 @@ impl Drop for EtcdApi {
 
 /// Each connection takes one of the `places`.
 async fn accept(socket: Socket, tls: Option<Acceptors>, places: Arc<Semaphore>, port: Arc<Port>) {
+    let accepts_plain = socket.accepts_both();
     let socket = match socket.register() {
         Ok(socket) => socket,
         Err(error) => {
@@ -168,14 +169,9 @@ async fn accept(socket: Socket, tls: Option<Acceptors>, places: Arc<Semaphore>, 
             connection::log_refusal(&port, from, &"limit_connections is reached");
             continue;
         };
-        let (tls, port, leave) = (tls.clone(), Arc::clone(&port), move |()| drop(place));
-        match stream {
-            Stream::Tcp(it) => {
-                connections.spawn(inline(connection::serve_tcp(it, from, tls, port).map(leave)))
-            }
-            Stream::Unix(it) => connections
-                .spawn(inline(connection::serve(it, (from, false), tls, port).map(leave))),
-        };
+        let tls = (tls.clone(), accepts_plain);
+        let served = connection::serve_accepted((stream, from), tls, Arc::clone(&port));
+        connections.spawn(inline(served.map(move |()| drop(place))));
     }
     drop((socket, stopping));
     while connections.join_next().await.is_some() {}

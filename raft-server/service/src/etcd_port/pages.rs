@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt};
 use hyper::{StatusCode, Uri};
 use raft_server_store::etcd_types::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
+use rustix::process::{Resource, getrlimit};
 
 use super::config::MetricsPage;
 use super::output::{JSON, Response, TEXT, charged, late_page, page};
@@ -21,7 +22,7 @@ pub(super) fn is_for_probes(path: &str) -> bool {
 }
 
 pub(super) fn exists(path: &str) -> bool {
-    path == "/metrics" || is_for_probes(path)
+    path == "/metrics" || path == "/debug/vars" || is_for_probes(path)
 }
 
 /// The response for any other path outside of the API.
@@ -38,6 +39,11 @@ pub(super) async fn get(peer: &Arc<Peer>, uri: &Uri) -> Option<Response> {
                 r#"{{"etcdserver":"{ETCD_VERSION}","etcdcluster":"{ETCD_CLUSTER_VERSION}","storage":"{ETCD_CLUSTER_VERSION}"}}"#
             );
             page(StatusCode::OK, JSON, text)
+        }
+        // The other variables of etcd's page describe its Go runtime.
+        "/debug/vars" => {
+            let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+            page(StatusCode::OK, JSON, format!(r#"{{"file_descriptor_limit":{files_max}}}"#))
         }
         "/metrics" => metrics(Arc::clone(peer), port.config.metrics.clone()?).await?,
         path => {

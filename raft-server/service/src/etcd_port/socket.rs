@@ -4,18 +4,25 @@ use std::fmt;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
+use rustix::net::RecvFlags;
+use tokio::io::Interest;
+
 /// Connections that the system keeps until they are accepted.
 const BACKLOG: i32 = 4096;
+/// The first byte of a TLS handshake. No request of HTTP begins with it.
+const HANDSHAKE_RECORD: u8 = 0x16;
 
 /// A bound socket for [`EtcdApi::start_at`](super::EtcdApi::start_at).
 #[derive(Debug)]
 pub struct Socket {
     bound: Bound,
     has_tls: bool,
+    accepts_both: bool,
 }
 
 #[derive(Debug)]
@@ -59,7 +66,7 @@ impl Socket {
         let address = socket.local_addr()?;
         socket.set_nonblocking(true)?;
         rustix::net::listen(&socket, BACKLOG)?;
-        Ok(Self { bound: Bound::Tcp(socket, address), has_tls })
+        Ok(Self { bound: Bound::Tcp(socket, address), has_tls, accepts_both: false })
     }
 
     /// Creates a Unix socket, in place of one at which no process listens. Its clients count as those at a loopback
@@ -83,7 +90,18 @@ impl Socket {
         let socket = UnixListener::bind(path)?;
         let file = SocketFile { path: path.to_owned(), inode: fs::symlink_metadata(path)?.ino() };
         socket.set_nonblocking(true)?;
-        Ok(Self { bound: Bound::Unix(socket, file), has_tls })
+        Ok(Self { bound: Bound::Unix(socket, file), has_tls, accepts_both: false })
+    }
+
+    /// The same socket, which serves clients with TLS and clients without it. A client without TLS needs no
+    /// certificate, whatever the security of the port is.
+    #[must_use]
+    pub fn with_and_without_tls(self) -> Self {
+        Self { bound: self.bound, has_tls: true, accepts_both: true }
+    }
+
+    pub(super) const fn accepts_both(&self) -> bool {
+        self.accepts_both
     }
 
     pub(super) const fn has_tls(&self) -> bool {
@@ -121,6 +139,24 @@ impl Accepting {
             Self::Unix { socket, .. } => (Stream::Unix(socket.accept().await?.0), Source::Unix),
         })
     }
+}
+
+impl Stream {
+    /// Waits for the first byte, and leaves it unread.
+    pub(super) async fn begins_with_tls(&self) -> io::Result<bool> {
+        let first = match self {
+            Self::Tcp(it) => it.async_io(Interest::READABLE, || peek(it)).await?,
+            Self::Unix(it) => it.async_io(Interest::READABLE, || peek(it)).await?,
+        };
+        Ok(first == HANDSHAKE_RECORD)
+    }
+}
+
+/// The next byte; zero if the connection has ended.
+fn peek(socket: impl AsFd) -> io::Result<u8> {
+    let mut first = [0_u8];
+    rustix::net::recv(socket, &mut first[..], RecvFlags::PEEK)?;
+    Ok(first[0])
 }
 
 impl Source {

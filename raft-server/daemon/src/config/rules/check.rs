@@ -12,10 +12,9 @@ use super::peers;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
-use super::{etcd, etcd_port, recording, tokens};
+use super::{etcd, etcd_port, log, recording, tokens};
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
-use crate::config::log::{LogFilter, LogSettings};
 use crate::config::quantity::{Size, Span};
 use crate::config::settings::Settings;
 
@@ -44,6 +43,7 @@ pub(in crate::config) fn check(
     let cluster = cluster(&settings, &mut findings);
     let confirmed_history = confirmed_history(&settings, &mut findings);
     let access = access(settings.roles.take(), settings.client_identity, &mut findings);
+    let (log, log_outputs) = log::checked(&settings, &mut findings);
     optional_files(&settings, &mut findings);
     let (peer_rules, tls) = peers::certificate(&settings, &mut findings);
     let data_dir = findings.path(
@@ -80,10 +80,8 @@ pub(in crate::config) fn check(
         recording_bytes,
         recording_directory_bytes,
         clients,
-        log: LogSettings {
-            format: settings.log_format.unwrap_or_default(),
-            filter: log_filter(settings.log_level, &mut findings),
-        },
+        log,
+        log_outputs,
         requests,
         runtime_threads: threads(settings.runtime_threads, &mut findings),
         shutdown_grace: settings.shutdown_grace.map_or(defaults::SHUTDOWN_GRACE, |span| span.0),
@@ -181,14 +179,6 @@ fn threads(threads: Option<usize>, findings: &mut Findings) -> usize {
         }
         Some(threads) => threads,
     }
-}
-
-fn log_filter(text: Option<String>, findings: &mut Findings) -> LogFilter {
-    let Some(text) = text else { return LogFilter::default() };
-    text.parse().unwrap_or_else(|_| {
-        findings.problems.push(Problem::LogLevel(text));
-        LogFilter::default()
-    })
 }
 
 #[cfg(test)]

@@ -1,11 +1,14 @@
 //! The rules for the sockets and the certificates of the port for clients of etcd.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use raft_transport_quic::tls::{Ciphers, TcpFiles, TlsVersion};
+use raft_server_service::etcd_port::EtcdApiConfig;
+use raft_transport_quic::tls::{Ciphers, ClientCertificates, TcpFiles, TlsVersion};
 
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{is_for_http, listen_address};
+use crate::config::defaults::ETCD_STREAMS_MAX;
 use crate::config::etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};
 use crate::config::list::List;
 use crate::config::settings::Settings;
@@ -13,6 +16,7 @@ use crate::config::settings::Settings;
 /// The port, if it is enabled.
 pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdPort> {
     let listeners = listeners(settings, findings);
+    let https = https(settings, &listeners, findings);
     if listeners.is_empty() {
         return None;
     }
@@ -33,18 +37,61 @@ pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdP
             findings.warnings.push(Warning::EtcdWithoutCertificates(address));
         }
     }
-    if !has_tls && has_own_files(settings) {
+    let needs_files = has_tls || !https.is_empty();
+    if !needs_files && has_own_files(settings) {
         findings.warnings.push(Warning::EtcdCertificatesUnused);
     }
     Some(EtcdPort {
         listeners,
         security: if has_tls { security } else { EtcdSecurity::Plain },
         client_identity: settings.client_identity.unwrap_or_default(),
-        files: has_tls.then(|| files(settings, security, findings)).flatten(),
+        files: needs_files.then(|| files(settings, security, findings)).flatten(),
         ciphers: ciphers(settings, findings),
         accepts_plain_passwords: settings.etcd_plain_passwords.unwrap_or_default(),
         binds_both_families: !values(settings.etcd_listen_urls.as_ref()).is_empty(),
+        streams_max: streams_max(settings, findings),
+        https,
+        https_clients: match security {
+            EtcdSecurity::MutualTls => ClientCertificates::Required,
+            EtcdSecurity::Tls | EtcdSecurity::Plain => ClientCertificates::Optional,
+        },
     })
+}
+
+fn streams_max(settings: &Settings, findings: &mut Findings) -> u32 {
+    let streams = settings.etcd_streams_max.unwrap_or(EtcdApiConfig::STREAMS_MAX_DEFAULT);
+    if !(1..=ETCD_STREAMS_MAX).contains(&streams) {
+        let (value, value_max) = (streams.into(), ETCD_STREAMS_MAX.into());
+        findings.problems.push(Problem::OutOfRange { key: "etcd_streams_max", value, value_max });
+    }
+    streams
+}
+
+/// The addresses of `listen_https`.
+fn https(
+    settings: &Settings,
+    listeners: &[EtcdListener],
+    findings: &mut Findings,
+) -> Vec<SocketAddr> {
+    let texts = values(settings.listen_https.as_ref());
+    if texts.is_empty() || texts == ["off"] {
+        return Vec::new();
+    }
+    if listeners.is_empty() || settings.etcd_security == Some(EtcdSecurity::Plain) {
+        findings.problems.push(Problem::EtcdPort(HTTPS_WITHOUT_TLS));
+    }
+    let mut addresses = Vec::new();
+    for text in texts {
+        let address = listen_address(findings, "listen_https", Some(text), None);
+        let is_taken = addresses.contains(&address)
+            || is_for_http(settings, address)
+            || listeners.iter().any(|it| it.tcp_address() == Some(address));
+        if is_taken && address.port() != 0 {
+            findings.problems.push(Problem::HttpsPortTaken(address));
+        }
+        addresses.push(address);
+    }
+    addresses
 }
 
 fn listeners(settings: &Settings, findings: &mut Findings) -> Vec<EtcdListener> {
@@ -64,11 +111,8 @@ fn listeners(settings: &Settings, findings: &mut Findings) -> Vec<EtcdListener> 
             findings.problems.push(Problem::ListenUrl(url.clone()));
             continue;
         };
-        let is_any_port = listener.tcp_address().is_some_and(|it| it.port() == 0);
-        match listeners.iter().find(|it| it.address == listener.address && !is_any_port) {
-            Some(same) if *same == listener => {}
-            Some(_) => findings.problems.push(Problem::WithAndWithoutTls(url.clone())),
-            None => listeners.push(listener),
+        if listener.is_at_any_port() || !listeners.contains(&listener) {
+            listeners.push(listener);
         }
     }
     listeners
@@ -169,6 +213,8 @@ fn values(list: Option<&List>) -> &[String] {
 
 const NO_CERTIFICATE: &str = "the port for clients of etcd has TLS and no certificate: set etcd_tls_certificate and \
                               etcd_tls_key";
+const HTTPS_WITHOUT_TLS: &str = "listen_https uses the TLS settings of the port for clients of etcd: set listen_etcd \
+                                 or etcd_listen_urls, with an etcd_security other than `plain`";
 const NO_AUTHORITY: &str = "etcd_security is `mutual-tls`, and no authority of clients is known: set etcd_tls_ca, or \
                             set etcd_security to `tls` for clients without certificates";
 const HOSTS_WITHOUT_CERTIFICATES: &str = "client_allowed_hostname is set, but with etcd_security `tls` a client needs no \
@@ -225,7 +271,9 @@ mod tests {
         for (base, text, expected) in [
             ("", "etcd_listen_urls = 'http://a.example:1'", "`http://a.example:1`"),
             ("", "etcd_listen_urls = 'unix://'", "`unix://`"),
-            (NODE, "etcd_listen_urls = 'http://[::1]:1,https://[::1]:1'", "with and without TLS"),
+            (NODE, "listen_https = '127.0.0.1:2'", "listen_https uses"),
+            (&optional, "listen_https = '127.0.0.1:1'", "listen_https has 127.0.0.1:1"),
+            (&optional, "etcd_streams_max = 0", "etcd_streams_max is 0"),
             (HTTPS, "", "no certificate"),
             (HTTPS, OWN, "no authority"),
             (HTTPS, "etcd_tls_key = 'key'", "set both"),

@@ -100,9 +100,9 @@ pub enum Problem {
     )]
     ListenUrl(String),
     #[error(
-        "etcd_listen_urls has the address of `{0}` with and without TLS: give each a port of its own"
+        "listen_https has {0}, which another TCP socket of this node has too: choose another port"
     )]
-    WithAndWithoutTls(String),
+    HttpsPortTaken(SocketAddr),
     #[error("{0}")]
     EtcdPort(&'static str),
     #[error("{key} `{value}` is no supported version: write TLS1.2 or TLS1.3")]

@@ -8,6 +8,7 @@ mod etcd_port;
 mod findings;
 mod history;
 mod listen;
+mod log;
 mod member_urls;
 mod members;
 mod peers;
