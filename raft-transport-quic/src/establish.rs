@@ -13,6 +13,7 @@ use crate::hello_exchange::ReceivedHello;
 use crate::peer::{Peer, Selection};
 use crate::peer_connection::PeerConnection;
 use crate::peer_end;
+use crate::renewed_peer;
 use crate::send_queue::QueueLimits;
 use crate::shared::Shared;
 use crate::stream_tasks::{self, ControlStreams};
@@ -135,7 +136,7 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
             (PORT_CLOSED.to_owned(), None)
         }
-        reason = shared.config.tls.until_refused(quic), if is_verified => {
+        reason = renewed_peer::until_refused(&shared, &peer, quic), if is_verified => {
             quic.close(CloseCode::Certificate.into(), reason.as_bytes());
             (reason, None)
         }

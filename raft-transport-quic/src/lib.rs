@@ -101,6 +101,7 @@ mod port_watch;
 mod processes;
 mod reads;
 mod refusal_log;
+mod renewed_peer;
 mod send_queue;
 mod shared;
 mod snapshot_frames;

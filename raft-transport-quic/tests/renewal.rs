@@ -2,19 +2,20 @@
 
 use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quinn::{Connection, Endpoint};
 use raft_core::NodeId;
-use raft_transport_quic::PeerStatus;
 use raft_transport_quic::tls::issuer::{Template, Usage};
 use raft_transport_quic::tls::{
     PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsLoader, client_config, server_config,
 };
+use raft_transport_quic::{PeerStatus, QuicTransport};
 use rustls::pki_types::CertificateDer;
 
 use crate::authority::{Authority, CLUSTER, Issued, files_in, holder};
-use crate::raw::{ONE, TWO, set_peer, start, until};
+use crate::raw::{ONE, TWO, config, patient, set_peer, start, start_with, until, until_true};
 
 fn name(node: NodeId) -> String {
     holder(node).to_string()
@@ -132,6 +133,50 @@ async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
     // Each of them dials the other one again.
     until(&one, refused("refused by the other side")).await;
     until(&two, refused("refused here")).await;
+}
+
+/// Connects two nodes, and returns when the certificate of the first one's handshake has expired.
+async fn past_expiry(is_renewed: bool) -> [Arc<QuicTransport>; 2] {
+    let ca = Authority::new("ours");
+    // A busy machine may need longer to connect.
+    for seconds in [1, 4, 16, 48] {
+        let end = SystemTime::now() + Duration::from_secs(seconds);
+        let validity = (SystemTime::UNIX_EPOCH.into(), end.into());
+        let template = Template::holder("short", &holder(ONE)).valid(validity);
+        let Ok(tls) = ca.sign(template).load() else { continue };
+        let (one, _inbox) = start_with(config(ONE, tls.clone()));
+        let (two, _inbox) = start_with(patient(&ca, TWO));
+        set_peer(&one, TWO, two.local_addr());
+        set_peer(&two, ONE, one.local_addr());
+        let is_connected = |node: &QuicTransport| node.status()[0].connected;
+        let are_connected = || is_connected(&one) && is_connected(&two);
+        until_true(&two, || are_connected() || SystemTime::now() >= end).await;
+        if is_renewed {
+            tls.renew(&ca.node(ONE)).unwrap();
+        }
+        let handshakes = || one.accept_counts().handshakes + two.accept_counts().handshakes;
+        let before = handshakes();
+        if SystemTime::now() < end && two.status()[0].counts.losses == 0 {
+            // An expiry is noticed within two seconds.
+            let end = end + Duration::from_secs(3);
+            until_true(&two, || SystemTime::now() > end && handshakes() > before).await;
+            return [one, two];
+        }
+    }
+    panic!("the nodes do not connect");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_outlasts_a_certificate_that_was_renewed_in_time() {
+    let [_one, two] = past_expiry(true).await;
+    let peer = two.status().remove(0);
+    assert!(peer.connected && peer.counts.losses == 0, "{peer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_ends_with_a_certificate_that_was_not_renewed() {
+    let [_one, two] = past_expiry(false).await;
+    until(&two, |peer| !peer.connected && peer.counts.losses > 0).await;
 }
 
 /// Otherwise every certificate of the authority would be refused.

@@ -8,7 +8,8 @@
 //! before any application data is read. Nodes whose certificates lack that URI follow other [`PeerRules`].
 //!
 //! Certificates may be renewed while they are in use: [`TlsLoader`] loads changed files, and a connection
-//! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]).
+//! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]). A connection between
+//! nodes outlasts the expiry of a certificate that was renewed in time.
 
 mod certificate_names;
 mod changes;

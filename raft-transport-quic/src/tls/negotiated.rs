@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use quinn::Connection;
 use quinn::crypto::rustls::HandshakeData;
 use rustls::pki_types::CertificateDer;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::certificate_names::CertificateNames;
 use super::identity::{IdentityError, PeerIdentity};
@@ -38,6 +39,21 @@ pub(crate) fn peer_names(connection: &Connection) -> Option<CertificateNames> {
 pub(super) fn peer_chain(connection: &Connection) -> Option<Vec<CertificateDer<'static>>> {
     let chain = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>();
     chain.ok().map(|chain| *chain)
+}
+
+/// Whether two connections have the same socket or the same key at their other side. Otherwise one of them may belong
+/// to somebody who has stolen an earlier key of that node.
+pub(super) fn have_same_holder(one: &Connection, other: &Connection) -> bool {
+    let socket = |it: &Connection| {
+        let address = it.remote_address();
+        (address.ip().to_canonical(), address.port())
+    };
+    let key = |it: &Connection| {
+        let chain = peer_chain(it)?;
+        let (_, certificate) = X509Certificate::from_der(chain.first()?).ok()?;
+        Some(certificate.public_key().raw.to_vec())
+    };
+    socket(one) == socket(other) || key(one).is_some_and(|own| Some(own) == key(other))
 }
 
 /// The protocol that an established connection has negotiated; `None` if it is not known here.

@@ -11,7 +11,7 @@ use super::error::TlsError;
 use super::files::{Contents, Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::loaded::Loaded;
-use super::negotiated::peer_chain;
+use super::negotiated::{have_same_holder, peer_chain};
 use super::peer_rules::{AddressRules, host_of};
 use super::pem_text::plain;
 
@@ -151,6 +151,28 @@ impl TlsIdentity {
     pub async fn until_refused(&self, connection: &Connection) -> String {
         let chain = peer_chain(connection).unwrap_or_default();
         self.current.until_refused(&chain, connection.side(), UnixTime::now).await
+    }
+
+    /// As [`TlsIdentity::until_refused`], but after an expiry the certificate that the other side has now counts in
+    /// place of the expired one. `dial` returns a new connection on which that node has proved its identity.
+    pub(crate) async fn until_refused_unless_renewed<F: Future<Output = Option<Connection>>>(
+        &self,
+        connection: &Connection,
+        dial: impl Fn() -> F,
+    ) -> String {
+        let (mut chain, mut side) = (peer_chain(connection).unwrap_or_default(), connection.side());
+        loop {
+            let since = UnixTime::now();
+            let reason = self.current.until_refused(&chain, side, UnixTime::now).await;
+            // Time is not the cause: a revocation, or the removal of an authority, takes effect at once.
+            if self.current.loaded().verify(&chain, side, since).is_err() {
+                return reason;
+            }
+            let Some(dialled) = dial().await.filter(|it| have_same_holder(connection, it)) else {
+                return reason;
+            };
+            (chain, side) = (peer_chain(&dialled).unwrap_or_default(), dialled.side());
+        }
     }
 
     /// A warning for operators if the certificate restricts its usage and lacks one that its holder needs:
