@@ -1,46 +1,58 @@
 //! Nodes whose certificates name hosts, as those of etcd do.
 
-use raft_transport_quic::tls::issuer::{Issued, Template};
+use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::cluster::Cluster;
 use super::dashboard::overview_with;
+use super::program::finish;
 use super::tls_files::write_certificate;
 
-/// Writes a certificate without a URI in place of that of a node.
-fn certify(cluster: &Cluster, ca: &Issued, node: u64, host: &str) {
-    let certificate = Template::new("peer").names(&[host]).signed_by(ca).unwrap();
-    write_certificate(&cluster.path(&format!("node-{node}")), &certificate);
+const BY_ADDRESS: &str = "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n";
+
+fn peer(host: &str) -> Template {
+    Template::new("peer").names(&[host])
 }
 
 #[test]
-fn both_nodes_log_a_wrong_host_and_the_cluster_forms_once_that_certificate_is_replaced() {
+fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
     let mut cluster = Cluster::new(2);
-    let ca = Template::authority("ca").self_signed().unwrap();
+    let [ca, other] = ["ca", "other"].map(|name| Template::authority(name).self_signed().unwrap());
     std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
-    for (node, host) in [(1, "127.0.0.1"), (2, "127.0.0.2")] {
-        certify(&cluster, &ca, node, host);
-        cluster.configure(node, "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n");
-        cluster.start(node);
-    }
-    let lines = [
-        (2, "peers refuse this node at 127.0.0.1"),
-        (2, "native clients refuse this node"),
-        (
-            1,
-            "refused here: the certificate of \"CN=peer\" is not valid for the dialled host 127.0.0.1",
-        ),
-        (
-            2,
-            "by the other side: the certificate of \"CN=peer\" is not valid for the dialled host 127.0.0.1",
-        ),
-        (1, "dials from 127.0.0.1 is not valid for that address: it names 127.0.0.2"),
-        (2, "dials from 127.0.0.1 is not valid for that address: it names 127.0.0.2"),
-    ];
-    for (node, line) in lines {
-        cluster.until_logged(node, line);
+    cluster.configure(1, BY_ADDRESS);
+    for (template, by, cause) in [
+        (peer("127.0.0.2"), &ca, "is not valid for the dialled host 127.0.0.1"),
+        (peer("127.0.0.1"), &other, "not a trusted authority"),
+        (peer("127.0.0.1").usages(&[Usage::ServerAuth]), &ca, "CN=peer"),
+        (peer("127.0.0.1").usages(&[Usage::ClientAuth]), &ca, "CN=peer"),
+        (Template::new("a").names(&["127.0.0.1"]), &ca, "has none of the common names"),
+    ] {
+        write_certificate(&cluster.path("node-1"), &template.signed_by(by).unwrap());
+        let start = finish(&mut cluster.command_on(1, &["serve"]));
+        assert_ne!(start.code, Some(0));
+        for part in ["peers refuse this node at 127.0.0.1", cause] {
+            assert!(start.printed().contains(part), "{start:?}");
+        }
     }
 
-    certify(&cluster, &ca, 2, "127.0.0.1");
+    cluster.configure(2, BY_ADDRESS);
+    for node in [1, 2] {
+        let issued = peer("127.0.0.1").signed_by(&ca).unwrap();
+        write_certificate(&cluster.path(&format!("node-{node}")), &issued);
+        cluster.start(node);
+    }
+    cluster.until_logged(2, "native clients refuse this node");
     // That needs a leader, and the overview of the other member.
     overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
+}
+
+#[test]
+fn single_member_starts_with_such_a_certificate_and_warns() {
+    let mut cluster = Cluster::new(1);
+    let ca = Template::authority("ca").self_signed().unwrap();
+    std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
+    write_certificate(&cluster.path("node-1"), &peer("127.0.0.2").signed_by(&ca).unwrap());
+    cluster.configure(1, BY_ADDRESS);
+    cluster.start(1);
+    cluster.until_logged(1, "peers refuse this node at 127.0.0.1");
+    cluster.until_logged(1, "started");
 }

@@ -83,14 +83,15 @@ impl TlsIdentity {
             .is_some_and(|der| PeerIdentity::from_certificate(der).is_ok())
     }
 
-    /// Why the peers would refuse the local certificate if they have the same authorities and these rules, when they
-    /// dial this node at `address` (`host:port`).
+    /// Why the peers would refuse the local certificate if they have the same authorities, the same revocation lists and
+    /// these rules, when this node dials them or they dial it at `address` (`host:port`).
     #[must_use]
     pub fn refusal_at(&self, address: &str, rules: &AddressRules) -> Option<String> {
         let loaded = self.current.loaded();
-        let names =
-            || rules.check(loaded.certified_key.cert.first()?, Some(host_of(address))).err();
-        loaded.own_refusal.clone().or_else(names)
+        let chain = &loaded.certified_key.cert;
+        let refusal = |side| loaded.verify(chain, side, UnixTime::now()).err();
+        let names = || rules.check(chain.first()?, Some(host_of(address))).err();
+        [Side::Server, Side::Client].into_iter().find_map(refusal).or_else(names)
     }
 
     /// Whether the local certificate has this host name or IP address among its subject alternative names.

@@ -6,6 +6,10 @@ use raft_transport_quic::tls::{self, PeerIdentity, PeerRules, TlsError, TlsIdent
 use crate::config::Config;
 use crate::terminal::printable::one_line;
 
+/// With the words for which operators of etcd search.
+const REMEDY: &str = "replace the certificate, or correct the CA file or the allowed names of peers (etcd reports such a \
+                      certificate with \"remote error: tls: bad certificate\" or \"client certificate authentication failed\")";
+
 /// A certificate that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -32,7 +36,8 @@ pub enum IdentityError {
     },
 }
 
-/// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files.
+/// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files. Under etcd's
+/// rules, a member of a cluster of several refuses a certificate that peers with the same settings would refuse.
 pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
     let Some(files) = config.tls.clone() else { return Ok(None) };
     let path = files.certificate.display().to_string();
@@ -43,15 +48,14 @@ pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
         TlsLoader::load_as(holder(config), files, lists, client_ca)?
     };
     let found = loader.identity().identity().clone();
-    if found == holder(config) {
-        Ok(Some(loader))
-    } else {
-        Err(IdentityError::NotOurs {
-            cluster: config.cluster,
-            node: config.node,
-            path,
-            holder: found,
-        })
+    if found != holder(config) {
+        let (cluster, node) = (config.cluster, config.node);
+        return Err(IdentityError::NotOurs { cluster, node, path, holder: found });
+    }
+    // A single member works with any certificate, and gets a warning.
+    match refusal_by_peers(config, loader.identity()).filter(|_| config.members.len() > 1) {
+        Some(refusal) => Err(TlsError::Unusable(format!("{path}: {refusal}; {REMEDY}")).into()),
+        None => Ok(Some(loader)),
     }
 }
 
@@ -62,19 +66,26 @@ pub(crate) const fn holder(config: &Config) -> PeerIdentity {
 
 /// Warnings about who will refuse the certificate of the node. The peers are taken to have the same settings.
 pub fn warnings(config: &Config, certificate: &TlsIdentity) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(refusal_by_peers(config, certificate));
     let own = config.members.iter().find(|member| NodeId(member.id) == config.node);
-    if let (PeerRules::Address(rules), Some(own)) = (&config.peer_rules, own)
-        && let Some(reason) = certificate.refusal_at(&own.peer, rules)
-    {
-        warnings.push(one_line(format_args!("peers refuse this node at {}: {reason}", own.peer)));
-    }
     if !certificate.names_its_holder() && own.is_some_and(|own| !own.client.is_empty()) {
         let text = "native clients refuse this node, and so do the commands of raft-server: it has no certificate \
                     with its raft:// URI; use etcd's API";
         warnings.push(text.to_owned());
     }
     warnings
+}
+
+/// Why peers with the same settings would refuse the certificate under etcd's rules.
+fn refusal_by_peers(config: &Config, certificate: &TlsIdentity) -> Option<String> {
+    let PeerRules::Address(rules) = &config.peer_rules else { return None };
+    let own = config.members.iter().find(|member| NodeId(member.id) == config.node)?;
+    let reason = certificate.refusal_at(&own.peer, rules)?;
+    // The address of a member may have been changed while it was down.
+    let mut advertised = config.services.peer_urls.iter().filter_map(|url| url.split_once("://"));
+    let has_moved = advertised.any(|(_, address)| certificate.refusal_at(address, rules).is_none());
+    let is_refused = config.bootstrap || !has_moved;
+    is_refused.then(|| one_line(format_args!("peers refuse this node at {}: {reason}", own.peer)))
 }
 
 fn with_remedy(error: TlsError) -> IdentityError {
