@@ -130,7 +130,12 @@ pub(crate) fn describe_close(close: &ConnectionError) -> String {
         }
         ConnectionError::TransportError(error) => format!("QUIC protocol error: {error}"),
         ConnectionError::ConnectionClosed(close) if is_tls(close.error_code) => {
-            format!("refused by the other side: {}", tls_reason(&printable(&close.reason)))
+            let reason = printable(&close.reason);
+            // The words of Go, for which operators of etcd search.
+            let is_of_certificate = reason.starts_with("invalid peer certificate");
+            let alert =
+                if is_of_certificate { " (remote error: tls: bad certificate)" } else { "" };
+            format!("refused by the other side: {}{alert}", tls_reason(&reason))
         }
         ConnectionError::ConnectionClosed(ended)
             if is_dropped(close) && ended.reason.is_empty() =>

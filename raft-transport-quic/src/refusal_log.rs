@@ -30,7 +30,7 @@ impl RefusalLog {
         let address = remote.address;
         tracing::warn!(
             %node, %address, suppressed,
-            "refused a connection from {address}: {reason}"
+            "refused a connection from {address}: {reason} (rejected connection on peer endpoint)"
         );
     }
 }

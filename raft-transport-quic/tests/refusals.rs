@@ -59,7 +59,7 @@ async fn dialling_node_of_another_authority_receives_the_reason() {
     let status = failed_dial(untrusted, two.local_addr());
     assert_error_contains(
         &status,
-        &["refused by the other side", "not a trusted authority", "node/1"],
+        &["refused by the other side", "not a trusted authority", "node/1", "tls: bad certificate"],
     );
 }
 

@@ -171,6 +171,7 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
         assert!(!port.accepts(name), "{cause}");
         port.nodes.cluster.until_logged(1, cause);
     }
+    port.nodes.cluster.until_logged(1, "rejected connection on client endpoint");
     port.enable_users();
     assert_eq!(port.codes("root")[0], Code::InvalidArgument);
     runtime().block_on(async {

@@ -1,5 +1,8 @@
 //! Nodes whose certificates name hosts, as those of etcd do.
 
+use std::io::Write;
+use std::net::TcpStream;
+
 use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::cluster::Cluster;
@@ -55,4 +58,13 @@ fn single_member_starts_with_such_a_certificate_and_warns() {
     cluster.start(1);
     cluster.until_logged(1, "peers refuse this node at 127.0.0.1");
     cluster.until_logged(1, "started");
+}
+
+#[test]
+fn other_protocol_at_the_peer_port_is_logged() {
+    let cluster = Cluster::started(1);
+    cluster.until_logged(1, "started");
+    let mut stream = TcpStream::connect(cluster.ports(1).peer).unwrap();
+    stream.write_all(b"GET /members HTTP/1.1\r\n\r\n").unwrap();
+    cluster.until_logged(1, "rejected connection on peer endpoint");
 }

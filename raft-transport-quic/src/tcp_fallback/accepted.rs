@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockWriteGuard, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use super::local::Local;
 use super::route::UNUSED_TIME_MAX;
 use super::stream::Stream;
 use crate::admission::Source;
+use crate::log_limit::LogLimit;
 
 const STREAMS_MAX: u64 = 16_384;
 /// The streams of one port take at most this part of the files that the process may open.
@@ -55,6 +56,8 @@ pub(super) struct Accepted {
     listener: Mutex<Option<TcpListener>>,
     streams: RwLock<HashMap<SocketAddr, Arc<Stream>>>,
     streams_max: usize,
+    /// Set at a port for peers, which logs connections of other protocols.
+    pub(super) stranger_log: OnceLock<LogLimit>,
 }
 
 impl Accepted {
@@ -65,6 +68,7 @@ impl Accepted {
             listener: Mutex::new(listener),
             streams: RwLock::default(),
             streams_max: usize::try_from(streams_max).unwrap_or(usize::MAX),
+            stranger_log: OnceLock::new(),
         }
     }
 
@@ -127,7 +131,12 @@ impl Accepted {
         let carry = async {
             match stream.greet().await {
                 Ok(()) => stream.run(&local.arrivals).await,
-                Err(error) => error,
+                Err(error) => {
+                    if error.kind() == io::ErrorKind::InvalidData {
+                        self.log_stranger(stream.remote);
+                    }
+                    error
+                }
             }
         };
         tokio::select! {
@@ -136,6 +145,16 @@ impl Accepted {
             () = stream.closed() => {}
         }
         self.remove(&stream);
+    }
+
+    fn log_stranger(&self, address: SocketAddr) {
+        if let Some(suppressed) = self.stranger_log.get().and_then(LogLimit::allow) {
+            tracing::warn!(
+                %address, suppressed,
+                "rejected connection on peer endpoint: {address} speaks another protocol, such as HTTP; this port \
+                 serves only the nodes of its cluster"
+            );
+        }
     }
 
     fn remove(&self, stream: &Arc<Stream>) {

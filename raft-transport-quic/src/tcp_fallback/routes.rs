@@ -10,6 +10,7 @@ use super::accepted::Accepted;
 use super::local::Local;
 use super::route::Route;
 use super::stream::canonical;
+use crate::log_limit::LogLimit;
 
 /// Tells whether the connections of an endpoint use UDP or [TCP](crate::TcpFallback).
 #[derive(Clone, Debug)]
@@ -54,6 +55,13 @@ impl Routes {
     /// Whether the TCP port at a dialled address is closed; `None` unless that address is reached over TCP.
     pub(crate) fn is_tcp_port_closed(&self, remote: SocketAddr) -> Option<bool> {
         self.0.as_ref()?.route(remote)?.is_tcp_port_closed()
+    }
+
+    /// Logs TCP connections of other protocols from now on, as those at a port for peers.
+    pub(crate) fn log_strangers(&self) {
+        if let Some(tables) = &self.0 {
+            tables.accepted.stranger_log.get_or_init(LogLimit::default);
+        }
     }
 
     pub(crate) const fn has_fallback(&self) -> bool {

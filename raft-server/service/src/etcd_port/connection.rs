@@ -195,7 +195,7 @@ fn explained(error: &io::Error) -> String {
 pub(super) fn log_refusal(port: &Port, from: Source, reason: &dyn Display) {
     if let Some(suppressed) = port.refusal_log.allow() {
         let reason = reason.to_string();
-        tracing::warn!(target: TARGET, %from, suppressed, "refused a connection of a client of etcd: {}", reason.escape_debug());
+        tracing::warn!(target: TARGET, %from, suppressed, "refused a connection of a client of etcd: {} (rejected connection on client endpoint)", reason.escape_debug());
     }
 }
 
