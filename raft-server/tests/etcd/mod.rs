@@ -21,6 +21,7 @@ mod peculiarities;
 mod ports_and_logs;
 mod probes;
 mod range_stream;
+mod recipes;
 mod released_types;
 mod restart;
 mod slow_clients;

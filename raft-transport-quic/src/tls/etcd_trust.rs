@@ -14,10 +14,13 @@ use rustls::{Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
+use super::crypto::Crypto;
 use super::files::is_der_list;
 use super::holder::Holder;
 use super::revocation::RevocationLists;
-use super::verify::refused;
+use super::second_library::PathFinder;
+use super::signed::Signed;
+use super::verify::{has_plain_cause, refused};
 
 /// The checks of etcd around the verification of a chain. `side` is always this side of the connection.
 #[derive(Debug)]
@@ -28,6 +31,9 @@ pub(super) struct EtcdTrust {
     roots: Arc<RootCertStore>,
     /// Whether the list is in DER form. etcd reads only that, and compares no issuer.
     revokes_for_every_issuer: bool,
+    crypto: Crypto,
+    /// Of the second library, for the chains that webpki refuses.
+    path_finder: Option<Box<dyn PathFinder>>,
 }
 
 impl EtcdTrust {
@@ -36,9 +42,17 @@ impl EtcdTrust {
         listed: &[CertificateDer<'static>],
         roots: &Arc<RootCertStore>,
         lists: Option<&[u8]>,
+        crypto: Crypto,
     ) -> Self {
         let revokes_for_every_issuer = lists.is_some_and(is_der_list);
-        Self { listed: listed.to_vec(), roots: Arc::clone(roots), revokes_for_every_issuer }
+        let path_finder = crypto.0.map(|second| second.path_finder(listed));
+        Self {
+            listed: listed.to_vec(),
+            roots: Arc::clone(roots),
+            revokes_for_every_issuer,
+            crypto,
+            path_finder,
+        }
     }
 
     /// Refuses a verified chain that is revoked, also if only etcd would take it for that.
@@ -70,12 +84,22 @@ impl EtcdTrust {
         now: UnixTime,
         by_webpki: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let checked = if self.is_trusted_itself(certificate) {
-            check(certificate, None, side, now)
-        } else {
-            by_webpki()?;
-            self.check_issuers(certificate, intermediates, side, now)
-        };
+        let checked =
+            if self.is_trusted_itself(certificate) && self.crypto.leaves_to_webpki(certificate) {
+                check(certificate, None, side, now)
+            } else if let Err(error) = by_webpki() {
+                let Some(finder) = &self.path_finder else { return Err(error) };
+                match finder.find(certificate, intermediates, now) {
+                    Ok(path) => self.check_found(certificate, &path, side, now),
+                    Err(_) if has_plain_cause(&error) => return Err(error),
+                    Err(problem) => {
+                        let issuer = Holder::of(certificate).issuer;
+                        Err(format!("from {issuer} is not acceptable: {problem}"))
+                    }
+                }
+            } else {
+                self.check_issuers(certificate, intermediates, side, now)
+            };
         let subject = || Holder::of(certificate).subject;
         checked.map_err(|problem| refused(format!("the certificate of {} {problem}", subject())))
     }
@@ -83,6 +107,31 @@ impl EtcdTrust {
     fn is_trusted_itself(&self, der: &[u8]) -> bool {
         self.listed.iter().any(|listed| listed[..] == *der)
             && X509Certificate::from_der(der).is_ok_and(|(_, it)| it.subject() == it.issuer())
+    }
+
+    /// Applies [`check`] to a path that the second library has verified.
+    fn check_found(
+        &self,
+        certificate: &[u8],
+        path: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        let links = Signed::all(path, self.crypto).unwrap_or_default();
+        if links.first().is_none_or(|first| first.der != certificate) {
+            return Err("cannot be read".to_owned());
+        }
+        check(certificate, None, side, now)?;
+        for (below, (issued, issuer)) in links.iter().zip(&links[1..]).enumerate() {
+            // That library may know weaker algorithms, and compare names loosely. Go does not, and the revocation
+            // lists would not tie the two certificates together.
+            if issuer.subject != issued.issuer || !issuer.has_signed(&issued.der) {
+                return Err("has a chain that is signed in a way that is not supported, such as with SHA-1, or that \
+                            spells the name of an issuer in two ways".to_owned());
+            }
+            check_issuer(&issuer.der, below, side, now)?;
+        }
+        Ok(())
     }
 
     /// Looks for a path on which every issuer passes [`check`].
@@ -95,9 +144,8 @@ impl EtcdTrust {
     ) -> Result<(), String> {
         let last_problem = Cell::new(None);
         let passes = |issuer: &[u8], below: usize| {
-            let Err(problem) = check(issuer, Some(below), side, now) else { return true };
-            let subject = Holder::of(issuer).subject;
-            last_problem.set(Some(format!("depends on that of {subject}, which {problem}")));
+            let Err(problem) = check_issuer(issuer, below, side, now) else { return true };
+            last_problem.set(Some(problem));
             false
         };
         let check_path = |path: &VerifiedPath<'_>| {
@@ -128,6 +176,13 @@ impl EtcdTrust {
             last_problem.take().unwrap_or_else(|| format!("is not acceptable: {error}"))
         })
     }
+}
+
+/// As [`check`] for an issuer. The error completes "the certificate ..." for the holder below it.
+fn check_issuer(der: &[u8], below: usize, side: Side, now: UnixTime) -> Result<(), String> {
+    check(der, Some(below), side, now).map_err(|problem| {
+        format!("depends on that of {}, which {problem}", Holder::of(der).subject)
+    })
 }
 
 /// Checks one certificate of a chain. For an issuer, `below` counts the intermediate ones below it. The error
@@ -218,7 +273,7 @@ mod tests {
         let holder = Some(PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) });
         let sources = Sources { holder, revocation_lists, ..Sources::of(files) };
         let node = Loaded::new(&sources, &sources.read().unwrap()).unwrap();
-        let port = TcpLoaded::new(&tcp, &tcp.read().unwrap()).unwrap();
+        let port = TcpLoaded::new(&tcp, &tcp.read().unwrap(), Crypto(None)).unwrap();
         let chain: Vec<_> = chain.iter().map(|it| it.der().clone()).collect();
         [
             port.verify_chain(&chain, Side::Server, UnixTime::now()),

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
+use super::crypto::Crypto;
 use super::error::TlsError;
 use super::identity::PeerIdentity;
 use super::pem_text::read_pem;
@@ -55,6 +56,7 @@ pub(super) struct Sources {
     pub(super) client_ca: Option<PathBuf>,
     /// The holder of a certificate that names none. Without it, such a certificate is refused.
     pub(super) holder: Option<PeerIdentity>,
+    pub(super) crypto: Crypto,
 }
 
 /// What the files contain, in PEM form. One revocation list may be in DER form.
@@ -70,7 +72,7 @@ pub(super) struct Contents {
 impl Sources {
     /// The three files alone.
     pub(super) const fn of(files: TlsFiles) -> Self {
-        Self { files, revocation_lists: None, client_ca: None, holder: None }
+        Self { files, revocation_lists: None, client_ca: None, holder: None, crypto: Crypto(None) }
     }
 
     pub(super) fn read(&self) -> Result<Contents, TlsError> {

@@ -12,7 +12,7 @@ use rustls::{Error, InconsistentKeys, RootCertStore};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::client_authorities::ClientAuthorities;
-use super::crypto::provider;
+use super::crypto::{Crypto, provider};
 use super::error::TlsError;
 use super::etcd_trust::EtcdTrust;
 use super::files::{Contents, Sources, TlsFiles};
@@ -26,6 +26,7 @@ use super::verify::{ClientVerifier, ServerVerifier, describe, reason};
 pub(super) struct Loaded {
     pub(super) identity: PeerIdentity,
     pub(super) certified_key: Arc<CertifiedKey>,
+    pub(super) crypto: Crypto,
     /// For nodes that this side dials.
     of_dialled: ServerVerifier,
     /// For nodes that dial this side, and for clients unless they have authorities of their own.
@@ -47,11 +48,11 @@ pub(super) struct Loaded {
 impl Loaded {
     /// Checks that the parts belong together and are valid now. Errors name the files in `sources`.
     pub(super) fn new(sources: &Sources, contents: &Contents) -> Result<Self, TlsError> {
-        let files = &sources.files;
+        let (files, crypto) = (&sources.files, sources.crypto);
         let mut authorities = certificates("CA certificate", &files.ca, &contents.ca)?;
         let roots = trusted(&files.ca, &authorities)?;
         let chain = certificates("certificate", &files.certificate, &contents.certificate)?;
-        let certified_key = Arc::new(certified_key(files, chain, &contents.key)?);
+        let certified_key = Arc::new(certified_key(files, chain, &contents.key, crypto)?);
         let chain = &certified_key.cert;
         let (not_before, not_after) = check_dates(&files.certificate, &chain[0])?;
         let identity = holder(sources, &chain[0])?;
@@ -59,10 +60,9 @@ impl Loaded {
         if has_lists {
             check_names(&files.ca, &authorities, &roots, &roots)?;
         }
-        let of_etcd = sources
-            .holder
-            .is_some()
-            .then(|| EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref()));
+        let of_etcd = sources.holder.is_some().then(|| {
+            EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref(), crypto)
+        });
         let mut of_clients = None;
         if let Some((path, pem)) = sources.client_ca.as_ref().zip(contents.client_ca.as_ref()) {
             let found = certificates("CA certificate", path, pem)?;
@@ -76,13 +76,15 @@ impl Loaded {
             authorities.extend(found);
         }
         let file = sources.revocation_lists.as_ref().zip(contents.revocation_lists.as_ref());
-        let lists = file.map(|(path, file)| RevocationLists::new(path, file, &authorities, chain));
+        let lists =
+            file.map(|(path, file)| RevocationLists::with(path, file, &authorities, chain, crypto));
         let lists = lists.transpose()?.unwrap_or_default();
         let ends = authorities.iter().chain(&chain[1..]).filter_map(self::not_after);
         let authority_not_after = ends.min().unwrap_or(not_after);
         let own_refusal = own_refusal(chain, &roots, of_clients.as_ref(), of_etcd.as_ref())?;
         Ok(Self {
             identity,
+            crypto,
             of_dialling: ClientVerifier::new(Arc::clone(&roots), provider())?,
             of_dialled: ServerVerifier::new(roots, provider()),
             lists,
@@ -231,6 +233,7 @@ pub(super) fn certified_key(
     files: &TlsFiles,
     chain: Vec<CertificateDer<'static>>,
     key: &[u8],
+    crypto: Crypto,
 ) -> Result<CertifiedKey, TlsError> {
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::NotPem {
         what: "private key",
@@ -238,7 +241,7 @@ pub(super) fn certified_key(
         detail: error.to_string(),
     })?;
     let own = chain[0].clone();
-    CertifiedKey::from_der(chain, key, &provider()).map_err(|error| {
+    crypto.certified_key(chain, key).map_err(|error| {
         if error == Error::InconsistentKeys(InconsistentKeys::KeyMismatch) {
             TlsError::KeyMismatch { key: files.key.clone(), certificate: files.certificate.clone() }
         } else if let Error::InvalidCertificate(problem) = &error {
@@ -248,8 +251,9 @@ pub(super) fn certified_key(
                 describe(problem, &own)
             ))
         } else {
+            let further = if crypto.0.is_some() { ", P-521" } else { "" };
             TlsError::Unusable(format!(
-                "{}: {error}; a key must be RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519",
+                "{}: {error}; a key must be RSA with 2048 to 4096 bits, P-256, P-384{further} or Ed25519",
                 files.key.display()
             ))
         }

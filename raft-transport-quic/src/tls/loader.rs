@@ -4,10 +4,12 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::changes::Changes;
+use super::crypto::Crypto;
 use super::error::TlsError;
 use super::files::{Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::own::TlsIdentity;
+use super::second_library::SecondLibrary;
 
 /// Loads a certificate, and loads it again when its files change.
 ///
@@ -38,7 +40,7 @@ impl TlsLoader {
         revocation_lists: Option<PathBuf>,
         client_ca: Option<PathBuf>,
     ) -> Result<Self, TlsError> {
-        Self::of(Sources { files, revocation_lists, client_ca, holder: None })
+        Self::of(Sources { revocation_lists, client_ca, ..Sources::of(files) })
     }
 
     /// As [`TlsLoader::load_with_client_ca`], for a certificate that need not name its holder, as under
@@ -53,7 +55,29 @@ impl TlsLoader {
         revocation_lists: Option<PathBuf>,
         client_ca: Option<PathBuf>,
     ) -> Result<Self, TlsError> {
-        Self::of(Sources { files, revocation_lists, client_ca, holder: Some(holder) })
+        Self::of(Sources {
+            revocation_lists,
+            client_ca,
+            holder: Some(holder),
+            ..Sources::of(files)
+        })
+    }
+
+    /// As [`TlsLoader::load_as`], with a second library for the certificates that webpki or ring cannot handle. It is
+    /// not used if clients have authorities of their own: the certificate of such an authority would pass as that of a
+    /// node.
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::load`].
+    pub fn load_as_with(
+        holder: PeerIdentity,
+        files: TlsFiles,
+        revocation_lists: Option<PathBuf>,
+        client_ca: Option<PathBuf>,
+        second: &'static dyn SecondLibrary,
+    ) -> Result<Self, TlsError> {
+        let crypto = Crypto(client_ca.is_none().then_some(second));
+        Self::of(Sources { files, revocation_lists, client_ca, holder: Some(holder), crypto })
     }
 
     fn of(sources: Sources) -> Result<Self, TlsError> {

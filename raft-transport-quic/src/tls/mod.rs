@@ -41,6 +41,7 @@ mod revocation;
 mod revocation_list;
 #[cfg(test)]
 mod revocation_tests;
+mod second_library;
 mod signed;
 mod tcp;
 mod tcp_files;
@@ -66,6 +67,7 @@ pub use peer_rules::{AddressRules, AllowedNames, PeerRules, SERVER_NAME};
 pub use pem_text::read_pem;
 pub use protocol::Protocol;
 pub use revocation::RevocationLists;
+pub use second_library::{PathFinder, SecondLibrary};
 pub use tcp::{ClientCertificates, TcpCertificate, tcp_server_config};
 pub use tcp_files::{TcpFiles, common_name};
 pub use tcp_loader::TcpLoader;

@@ -5,6 +5,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DistinguishedName, Error};
 
+use super::crypto::Crypto;
 use super::current::Current;
 use super::peer_rules::PeerRules;
 use super::verify::refused;
@@ -17,6 +18,10 @@ pub(super) struct PeerVerifier {
 }
 
 impl PeerVerifier {
+    fn crypto(&self) -> Crypto {
+        self.current.loaded().crypto
+    }
+
     fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -48,7 +53,7 @@ impl ServerCertVerifier for PeerVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    signature_methods!();
+    handshake_methods!();
 }
 
 impl ClientCertVerifier for PeerVerifier {
@@ -67,5 +72,5 @@ impl ClientCertVerifier for PeerVerifier {
         Ok(ClientCertVerified::assertion())
     }
 
-    signature_methods!();
+    handshake_methods!();
 }

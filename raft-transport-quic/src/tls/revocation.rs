@@ -9,6 +9,7 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::crypto::Crypto;
 use super::error::TlsError;
 use super::holder::Holder;
 use super::revocation_list::{List, Signer};
@@ -30,6 +31,7 @@ pub struct RevocationLists {
     lists: Vec<List>,
     trusted: Vec<Signed>,
     warnings: Vec<String>,
+    crypto: Crypto,
 }
 
 /// A revoked certificate, and the one in a list that is the cause.
@@ -47,13 +49,25 @@ impl RevocationLists {
         trusted: &[CertificateDer<'_>],
         own: &[CertificateDer<'_>],
     ) -> Result<Self, TlsError> {
+        Self::with(path, file, trusted, own, Crypto(None))
+    }
+
+    /// As [`RevocationLists::new`], with these algorithms.
+    pub(super) fn with(
+        path: &Path,
+        file: &[u8],
+        trusted: &[CertificateDer<'_>],
+        own: &[CertificateDer<'_>],
+        crypto: Crypto,
+    ) -> Result<Self, TlsError> {
         let unusable = |detail: String| {
             TlsError::Unusable(format!(
                 "{} contains no usable revocation list: {detail}",
                 path.display()
             ))
         };
-        let (trusted, own) = Signed::all(trusted).zip(Signed::all(own)).ok_or_else(|| {
+        let parsed = Signed::all(trusted, crypto).zip(Signed::all(own, crypto));
+        let (trusted, own) = parsed.ok_or_else(|| {
             unusable("a certificate that has to verify it is malformed: replace that".to_owned())
         })?;
         let known: Vec<_> = trusted.iter().chain(own.iter().skip(1)).collect();
@@ -70,7 +84,7 @@ impl RevocationLists {
         let counts: Vec<_> =
             all.iter().map(|list| !all.iter().any(|it| it.replaces(list))).collect();
         let lists = all.into_iter().zip(counts).filter_map(|(list, counts)| counts.then_some(list));
-        let checked = Self { lists: lists.collect(), trusted, warnings: Vec::new() };
+        let checked = Self { lists: lists.collect(), trusted, warnings: Vec::new(), crypto };
         warnings.extend(checked.authority_warnings());
         let warnings = warnings.iter().map(|text| format!("{}: {text}", path.display())).collect();
         Ok(Self { warnings, ..checked })
@@ -87,7 +101,7 @@ impl RevocationLists {
             return None;
         }
         let subject = || Holder::of(certificate).subject;
-        let Some(chain) = Signed::all(once(certificate).chain(intermediates)) else {
+        let Some(chain) = Signed::all(once(certificate).chain(intermediates), self.crypto) else {
             return Some(format!("the chain of {} has a malformed certificate", subject()));
         };
         let all: Vec<_> = chain.iter().chain(&self.trusted).collect();

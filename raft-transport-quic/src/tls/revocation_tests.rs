@@ -5,6 +5,7 @@ use raft_core::{ClusterId, NodeId};
 use rcgen::{CrlDistributionPoint, CrlIssuingDistributionPoint, KeyIdMethod};
 use rustls::pki_types::UnixTime;
 
+use super::crypto::Crypto;
 use super::current::Verifies;
 use super::files::{Sources, TlsFiles};
 use super::identity::PeerIdentity;
@@ -74,7 +75,8 @@ impl Places {
         Self {
             nodes: [by_uri, by_address].map(load),
             of_clients: load(separate),
-            port: TcpLoaded::new(&tcp, &tcp.read().unwrap()).map_err(|it| it.to_string()),
+            port: TcpLoaded::new(&tcp, &tcp.read().unwrap(), Crypto(None))
+                .map_err(|it| it.to_string()),
         }
     }
 

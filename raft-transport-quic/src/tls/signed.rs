@@ -1,10 +1,12 @@
 //! Who has signed a certificate or a revocation list.
 
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
-use webpki::{ALL_VERIFICATION_ALGS, RawPublicKeyEntity};
+use webpki::RawPublicKeyEntity;
 use x509_parser::asn1_rs::Any;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::crypto::Crypto;
 
 /// The fields by which a certificate is tied to its issuer and to revocation lists. Names are in DER form.
 #[derive(Debug)]
@@ -16,12 +18,14 @@ pub(super) struct Signed {
     pub(super) key: Vec<u8>,
     /// The object identifier of the kind of its key.
     key_kind: Vec<u8>,
+    crypto: Crypto,
 }
 
 impl Signed {
     /// `None` if one of the certificates is malformed.
     pub(super) fn all<'a, 'der: 'a>(
         certificates: impl IntoIterator<Item = &'a CertificateDer<'der>>,
+        crypto: Crypto,
     ) -> Option<Vec<Self>> {
         let parse = |der: &CertificateDer<'_>| {
             let (_, fields) = X509Certificate::from_der(der).ok()?;
@@ -32,6 +36,7 @@ impl Signed {
                 serial: fields.serial.clone(),
                 key: fields.public_key().raw.to_vec(),
                 key_kind: fields.public_key().algorithm.algorithm.as_bytes().to_vec(),
+                crypto,
             })
         };
         certificates.into_iter().map(parse).collect()
@@ -57,14 +62,15 @@ impl Signed {
         is_of_kind && !self.algorithms().any(|it| *it.signature_alg_id() == *algorithm)
     }
 
-    /// The algorithms with which its signatures can be verified. A key of P-521 has none.
+    /// The algorithms with which its signatures can be verified. With ring alone, a key of P-521 has none.
     pub(super) fn algorithms(
         &self,
     ) -> impl Iterator<Item = &'static dyn SignatureVerificationAlgorithm> {
         let fields =
             Any::from_der(&self.key).ok().and_then(|(_, key)| Any::from_der(key.data).ok());
         let of_key = fields.map(|(_, algorithm)| algorithm.data).unwrap_or_default();
-        ALL_VERIFICATION_ALGS.iter().copied().filter(move |it| *it.public_key_alg_id() == *of_key)
+        let all = self.crypto.of_authorities();
+        all.iter().copied().filter(move |it| *it.public_key_alg_id() == *of_key)
     }
 }
 

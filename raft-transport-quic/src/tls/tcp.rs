@@ -12,7 +12,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{DistinguishedName, Error, ServerConfig};
 
 use super::ciphers::Ciphers;
-use super::crypto::provider;
+use super::crypto::{Crypto, provider};
 use super::current::Current;
 use super::error::TlsError;
 use super::loaded::expiry_warning;
@@ -158,6 +158,15 @@ struct Server {
     clients: ClientCertificates,
 }
 
+impl Server {
+    fn crypto(&self) -> Crypto {
+        match &self.source {
+            Source::Node(identity) => identity.current().loaded().crypto,
+            Source::Own(own) => own.loaded().crypto,
+        }
+    }
+}
+
 impl ResolvesServerCert for Server {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         match &self.source {
@@ -196,5 +205,5 @@ impl ClientCertVerifier for Server {
         Ok(ClientCertVerified::assertion())
     }
 
-    signature_methods!();
+    handshake_methods!();
 }

@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::sign::CertifiedKey;
 
 use super::certificate_names::CertificateNames;
-use super::crypto::provider;
+use super::crypto::{Crypto, provider};
 use super::current::Verifies;
 use super::error::TlsError;
 use super::etcd_trust::EtcdTrust;
@@ -48,6 +48,7 @@ pub(super) struct TcpContents {
 #[derive(Debug)]
 pub(super) struct TcpLoaded {
     pub(super) certified_key: Arc<CertifiedKey>,
+    pub(super) crypto: Crypto,
     pub(super) validity: (SystemTime, SystemTime),
     /// The earliest of the authorities and of the intermediate certificates.
     pub(super) authority_not_after: SystemTime,
@@ -85,10 +86,15 @@ impl TcpFiles {
 }
 
 impl TcpLoaded {
-    pub(super) fn new(files: &TcpFiles, contents: &TcpContents) -> Result<Self, TlsError> {
+    pub(super) fn new(
+        files: &TcpFiles,
+        contents: &TcpContents,
+        crypto: Crypto,
+    ) -> Result<Self, TlsError> {
         let chain = certificates("certificate", &files.certificate, &contents.certificate)?;
         let validity = check_dates(&files.certificate, &chain[0])?;
-        let certified_key = certified_key(&files.of_own_certificate(), chain, &contents.key)?;
+        let certified_key =
+            certified_key(&files.of_own_certificate(), chain, &contents.key, crypto)?;
         let (mut authorities, mut verifier) = (Vec::new(), None);
         let mut lists = RevocationLists::default();
         if let Some((path, pem)) = files.ca.as_ref().zip(contents.ca.as_ref()) {
@@ -98,15 +104,18 @@ impl TcpLoaded {
                 files.revocation_lists.as_ref().zip(contents.revocation_lists.as_ref())
             {
                 check_names(path, &authorities, &roots, &roots)?;
-                lists = RevocationLists::new(list_path, file, &authorities, &certified_key.cert)?;
+                let own = &certified_key.cert;
+                lists = RevocationLists::with(list_path, file, &authorities, own, crypto)?;
             }
-            let trust = EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref());
+            let trust =
+                EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref(), crypto);
             verifier = Some((ClientVerifier::new(roots, provider())?, trust));
         }
         let ends = authorities.iter().chain(&certified_key.cert[1..]).filter_map(not_after);
         Ok(Self {
             authority_not_after: ends.min().unwrap_or(validity.1),
             certified_key: Arc::new(certified_key),
+            crypto,
             files: files.clone(),
             lists,
             validity,

@@ -80,18 +80,28 @@ impl ClientVerifier {
 
 /// What is wrong with a chain. The text is the reason of the close, so the refused side receives it
 /// too.
-struct ChainError(String);
+struct ChainError {
+    text: String,
+    /// The cause is a date or the issuer, and not a form that webpki does not support.
+    is_plain: bool,
+}
+
+impl ChainError {
+    fn into_error(self) -> Error {
+        Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(self))))
+    }
+}
 
 impl fmt::Display for ChainError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
 impl fmt::Debug for ChainError {
     // rustls prints unknown certificate errors in their debug form.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -99,12 +109,29 @@ impl StdError for ChainError {}
 
 fn explain(error: Error, certificate: &CertificateDer<'_>) -> Error {
     let Error::InvalidCertificate(problem) = error else { return error };
-    refused(describe(&problem, certificate))
+    let is_plain = matches!(
+        problem,
+        CertificateError::Expired
+            | CertificateError::ExpiredContext { .. }
+            | CertificateError::NotValidYet
+            | CertificateError::NotValidYetContext { .. }
+            | CertificateError::UnknownIssuer
+            | CertificateError::BadSignature
+    );
+    ChainError { text: describe(&problem, certificate), is_plain }.into_error()
+}
+
+/// Whether webpki has refused a chain for a cause that also holds with a second library.
+pub(super) fn has_plain_cause(error: &Error) -> bool {
+    let Error::InvalidCertificate(CertificateError::Other(OtherError(cause))) = error else {
+        return false;
+    };
+    cause.downcast_ref::<ChainError>().is_some_and(|it| it.is_plain)
 }
 
 /// The error with which a handshake ends, so that both sides get this text.
 pub(super) fn refused(text: String) -> Error {
-    Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(ChainError(text)))))
+    ChainError { text, is_plain: false }.into_error()
 }
 
 /// The text of [`explain`].

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use raft_server_daemon::certificates::second_library::OpenSsl;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_transport_quic::tls::issuer::Template;
@@ -34,10 +35,10 @@ impl AutoTls {
         ["cert.pem", "key.pem"].map(|name| self.directory.join(name))
     }
 
-    /// Writes them, unless they can be used and do not expire soon. Those of etcd cannot: their curve is P-521.
+    /// Writes them, unless they can be used and do not expire soon.
     pub(super) fn provide(&self) -> Result<(), Failure> {
         let [certificate, key] = self.files();
-        let found = TcpLoader::load(TcpFiles::new(certificate, key));
+        let found = TcpLoader::load_with(TcpFiles::new(certificate, key), &OpenSsl);
         if found.is_ok_and(|it| it.certificate().expiry_warning(SystemTime::now()).is_none()) {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use raft_core::{ClusterId, NodeId};
 use raft_transport_quic::tls::{self, PeerIdentity, PeerRules, TlsError, TlsIdentity, TlsLoader};
 
+use super::second_library::OpenSsl;
 use crate::config::Config;
 use crate::terminal::printable::one_line;
 
@@ -45,7 +46,7 @@ pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
     let loader = if config.peer_rules == PeerRules::Uri {
         TlsLoader::load_with_client_ca(files, lists, client_ca).map_err(with_remedy)?
     } else {
-        TlsLoader::load_as(holder(config), files, lists, client_ca)?
+        TlsLoader::load_as_with(holder(config), files, lists, client_ca, &OpenSsl)?
     };
     let found = loader.identity().identity().clone();
     if found != holder(config) {

@@ -11,5 +11,6 @@ pub mod lists;
 pub mod pem;
 pub(crate) mod renewal;
 pub mod revocations;
+pub mod second_library;
 pub(crate) mod self_signed;
 pub mod trust;
