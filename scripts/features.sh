@@ -14,7 +14,7 @@ forbid() {
     fi
 }
 
-forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features certificates,client,metrics,quic
+forbid '^(rocksdb|axum|clap|mimalloc|openssl) ' -p raft-server --no-default-features --features certificates,client,metrics,quic
 forbid '^(rocksdb|quinn|prometheus-client) ' -p raft-server --no-default-features
 forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features --features metrics
 forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client

@@ -49,6 +49,16 @@ if [ "${#missing[@]}" -gt 0 ]; then
     fi
 fi
 
+# The server links the system's OpenSSL, which cargo finds with pkg-config.
+if [ -z "${OPENSSL_DIR:-}${OPENSSL_LIB_DIR:-}" ] && ! pkg-config --exists openssl 2>/dev/null; then
+    echo "missing to compile the server: pkg-config and the headers of OpenSSL (openssl-devel on Fedora)" >&2
+    if ! install_packages libssl-dev pkg-config; then
+        echo "install them, and try again. On Debian and Ubuntu:" \
+            "sudo apt-get update && sudo apt-get install -y libssl-dev pkg-config" >&2
+        exit 1
+    fi
+fi
+
 # Otherwise the build fails after minutes, with an error in a header of RocksDB.
 version_of() {
     echo __clang_major__ __GNUC__ | "$1" -E -P -x c++ - 2>/dev/null | tail -n 1

@@ -25,6 +25,9 @@ check_macos() {
     for library in mimalloc "ring_core_$(sed -n '/^name = "ring"/{n;s/.*"\(.*\)"/\1/;y/./_/;p;}' Cargo.lock)_" bzip2 z; do
         options+=(--config "target.$macos.$library.rustc-cfg=[]")
     done
+    # What the build script of openssl-sys finds for OpenSSL 3.0.
+    options+=(--config "target.$macos.openssl.version_number='30000000'")
+    options+=(--config "target.$macos.openssl.rustc-cfg=[$(printf "'%s'," openssl ossl{101,102{,f,h},110{,f,g,h},111{,b,c,d},300})]")
     # The header of RocksDB's C interface needs only those of the compiler.
     export "BINDGEN_EXTRA_CLANG_ARGS_${macos//-/_}=-ffreestanding"
     cargo check --locked --lib --all-features --target "$macos" "${options[@]}" "${libraries[@]/#/--package=}"

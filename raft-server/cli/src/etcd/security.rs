@@ -27,11 +27,12 @@ impl Exposure {
     }
 }
 
-/// Translates the flags for peers.
+/// Translates the flags for peers. `cluster` has the items of `--initial-cluster`.
 pub(super) fn of_peers(
     given: &mut Given,
     out: &mut Translation,
     exposure: Exposure,
+    cluster: Option<&[String]>,
 ) -> Result<(), String> {
     let (certificate, key) = (given.text("peer-cert-file"), given.text("peer-key-file"));
     for (flag, of_server) in
@@ -68,6 +69,16 @@ pub(super) fn of_peers(
         out.set("peer_identity", "listen-peer-urls", "none");
         return Ok(());
     }
+    let is_alone = cluster.is_none_or(|items| items.len() == 1);
+    let authority = if authority.is_none() && restriction.is_none() && is_alone {
+        // etcd would let everybody in.
+        let note = "--peer-trusted-ca-file is not set, so only the certificates in --peer-cert-file are trusted: \
+                    set it before you add a member";
+        given.notes.push(note.to_owned());
+        certificate.clone()
+    } else {
+        authority
+    };
     for (setting, flag, file) in [
         ("tls_certificate", "peer-cert-file", certificate),
         ("tls_key", "peer-key-file", key),

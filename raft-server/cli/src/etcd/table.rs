@@ -77,7 +77,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
     ("Peer security", &[
         flag("peer-cert-file", Text, Honoured("`tls_certificate`")),
         flag("peer-key-file", Text, Honoured("`tls_key`")),
-        flag("peer-trusted-ca-file", Text, Honoured("`tls_ca`, with `peer_identity = \"address\"`. Required with `--peer-cert-file`, unless the peer URL is on loopback")),
+        flag("peer-trusted-ca-file", Text, Honoured("`tls_ca`, with `peer_identity = \"address\"`. Required with `--peer-cert-file`, except for a single member")),
         flag("peer-client-cert-auth", Switch, Honoured("always on with `--peer-trusted-ca-file`, and refused without that flag")),
         flag("peer-crl-file", Text, Honoured("`tls_crl`. Refused without `--peer-trusted-ca-file`")),
         flag("peer-cert-allowed-cn", Text, Honoured("`peer_allowed_cn`. Refused without `--peer-trusted-ca-file`")),

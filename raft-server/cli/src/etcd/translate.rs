@@ -46,7 +46,7 @@ pub(super) fn translate(mut given: Given) -> Result<Translated, String> {
     let data_dir = PathBuf::from(data_dir);
 
     let (initial, exposure) = peer_urls(&mut given, &mut out, name)?;
-    security::of_peers(&mut given, &mut out, exposure)?;
+    security::of_peers(&mut given, &mut out, exposure, initial.cluster.as_deref())?;
     let exposure = client_urls(&mut given, &mut out)?;
     let exposure = metrics_urls(&mut given, &mut out, exposure, &data_dir)?;
     let auto_tls = security::of_clients(&mut given, &mut out, exposure, &data_dir)?;
@@ -109,9 +109,7 @@ fn peer_urls(
     let bound = listen.iter().find(|url| is_local && advertised.contains(url));
     let bound = bound.or_else(|| listen.iter().min_by_key(rank)).expect("a list has an item");
     out.set("listen_peer", LISTEN, with_both_families(bound.socket(LISTEN)?).to_string());
-    // Without an authority etcd admits every peer. On loopback that is as safe as http://.
-    let is_unchecked = bound.is_loopback() && has_peer_certificate_alone(given);
-    let exposure = Exposure::of(has_tls && !is_unchecked, bound.is_loopback());
+    let exposure = Exposure::of(has_tls, bound.is_loopback());
     for url in listen.iter().filter(|url| *url != bound) {
         given
             .notes
@@ -139,18 +137,6 @@ fn peer_urls(
         discovery: discovery.into_iter().flatten().next(),
     };
     Ok((initial, exposure))
-}
-
-/// Whether the flags name a certificate for peers, and nothing that restricts who may connect.
-fn has_peer_certificate_alone(given: &Given) -> bool {
-    let restrictions = [
-        "peer-trusted-ca-file",
-        "peer-client-cert-auth",
-        "peer-crl-file",
-        "peer-cert-allowed-cn",
-        "peer-cert-allowed-hostname",
-    ];
-    given.has("peer-cert-file") && !restrictions.into_iter().any(|flag| given.has(flag))
 }
 
 /// For Go, `0.0.0.0` includes IPv6 where the machine has sockets for both families. Charts have no other address.
@@ -372,7 +358,11 @@ mod tests {
             let error = translated(line).unwrap_err();
             assert!(error.contains(last), "{line}: {error}");
         }
-        assert!(translated(PEER_TLS).unwrap_err().contains("--peer-trusted-ca-file"));
+        for more in ["--peer-client-cert-auth", "--initial-cluster=a=https://a:2,b=https://b:2"] {
+            let error = translated(&format!("{PEER_TLS} {more}")).unwrap_err();
+            assert!(error.contains("--peer-trusted-ca-file"), "{error}");
+        }
+        assert_settings(PEER_TLS, "tls_ca = 'pc'\npeer_identity = 'address'");
         let harmless =
             "--force-new-cluster=false --host-whitelist=* --proxy=off --snapshot-count=1";
         let notes = translated(harmless).unwrap().notes;
@@ -424,15 +414,6 @@ mod tests {
             let error = translated(&format!("{TLS} {flag}")).unwrap_err();
             assert!(error.contains("with and without TLS"), "{error}");
         }
-    }
-
-    #[test]
-    fn peer_certificate_without_an_authority_is_accepted_only_on_loopback_and_without_restrictions()
-    {
-        let local = format!("{PEER_TLS} --listen-peer-urls=https://127.0.0.1:2");
-        assert_settings(&local, "peer_identity = 'none'");
-        let error = translated(&format!("{local} --peer-client-cert-auth")).unwrap_err();
-        assert!(error.contains("--peer-trusted-ca-file"), "{error}");
     }
 
     #[test]

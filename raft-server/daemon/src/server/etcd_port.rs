@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use crate::certificates::certificate::Certificate;
 use crate::certificates::lists::Lists;
 use crate::certificates::renewal;
+use crate::certificates::second_library::OpenSsl;
 use crate::certificates::trust::TrustFiles;
 use crate::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
 use crate::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
@@ -144,7 +145,7 @@ fn unused_lists(config: &Config, files: &TcpFiles) -> Option<String> {
 }
 
 fn load_certificate(files: &TcpFiles) -> Result<TcpLoader, Failure> {
-    TcpLoader::load(files.clone()).map_err(|error| {
+    TcpLoader::load_with(files.clone(), &OpenSsl).map_err(|error| {
         Failure::new(Exit::Config, one_line(format_args!("the port for clients of etcd: {error}")))
     })
 }

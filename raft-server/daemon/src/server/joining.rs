@@ -10,6 +10,7 @@ use raft_transport_quic::{
 };
 
 use crate::certificates::identity::IdentityError;
+use crate::certificates::second_library::OpenSsl;
 use crate::certificates::self_signed;
 use crate::config::{self, Settings};
 use crate::process::exit::{Exit, Failure};
@@ -34,9 +35,8 @@ pub async fn ask_for_members(
     let holder = PeerIdentity::Client { cluster: <_>::default(), name: "joining".to_owned() };
     let (lists, client_ca) = (settings.tls_crl.clone(), settings.tls_client_ca.clone());
     let tls = match files {
-        Some(files) => {
-            TlsLoader::load_as(holder, files, lists, client_ca).map(|it| it.identity().clone())
-        }
+        Some(files) => TlsLoader::load_as_with(holder, files, lists, client_ca, &OpenSsl)
+            .map(|it| it.identity().clone()),
         None => self_signed::issue(holder),
     };
     let tls = tls.map_err(|error| Failure::new(Exit::Config, IdentityError::from(error)))?;
