@@ -99,6 +99,15 @@ pub fn write_frame_within<M: Serialize>(
     })
 }
 
+/// Encodes a message as the content of a frame, for a transport that has its own framing.
+#[doc(hidden)]
+pub fn write_message<M: Serialize>(message: &M) -> Result<Vec<u8>, FrameError> {
+    let mut content = Vec::new();
+    postcard::serialize_with_flavor(message, Appender(&mut content))
+        .map_err(|error| FrameError::Malformed(error.to_string()))?;
+    Ok(content)
+}
+
 /// Decodes the message that is the content of a frame.
 ///
 /// # Errors

@@ -27,7 +27,7 @@ pub use calls::{
 };
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, read_extensible,
-    read_message, read_shared_message, write_frame, write_frame_within,
+    read_message, read_shared_message, write_frame, write_frame_within, write_message,
 };
 pub use hello::{
     ClientHello, HelloMismatch, PROTOCOL_VERSION, SUPPORTED_VERSIONS, ServerHello, negotiate,

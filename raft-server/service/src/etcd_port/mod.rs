@@ -3,6 +3,7 @@
 //! [`EtcdApi`] accepts connections at TCP ports and Unix sockets. A request becomes a `call`, whose `input` and `output` are in one of the two
 //! encodings, and `routes` passes it to a method of the [services](crate::service).
 
+mod admin;
 mod call;
 mod config;
 mod connection;

@@ -114,7 +114,7 @@ fn is_about_the_member(path: &str) -> bool {
         "Cluster/MemberList",
         "Auth/Authenticate",
     ];
-    ENDS.iter().any(|end| path.ends_with(end))
+    path.starts_with("/raftserver.Admin/") || ENDS.iter().any(|end| path.ends_with(end))
 }
 
 fn call(

@@ -9,6 +9,7 @@ use raft_server_store::etcd_types::etcd::{
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error, check_nesting};
 
+use super::admin;
 use super::call::Call;
 use super::encoding::Encoding;
 use super::input::Input;
@@ -115,6 +116,9 @@ routes! {
 
     "/raftserver.Follow/State", => unary!(follow_state);
     "/raftserver.Follow/Step", => unary!(follow_step);
+    "/raftserver.Admin/Request", => |call, input| admin::request(call, input).boxed();
+    "/raftserver.Admin/Overview", => |call, input| admin::overview(call, input).boxed();
+    "/raftserver.Admin/Recording", => |call, input| admin::recording(call, input).boxed();
 
     "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(lock, without_code);
     "/v3lockpb.Lock/Unlock", "lock/unlock" => unary!(unlock; without_code);

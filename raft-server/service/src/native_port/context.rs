@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use raft_server_protocol::wire::{SUPPORTED_VERSIONS, ServerHello};
 use raft_transport_quic::LogLimit;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 use tracing::warn;
 
 use super::buffers::Buffers;
@@ -22,8 +21,6 @@ const TARGET: &str = "raft_server::kv::client_api::context";
 const IDENTITY_STREAMS_MAX: usize = 256 << 10;
 /// The bytes of large replies that are being written to the connections of an identity.
 const IDENTITY_REPLY_BYTES_MAX: usize = 256 << 20;
-/// The recordings that are sent at a time.
-const RECORDING_CALLS_MAX: usize = 2;
 
 /// What the listener and all its connections share.
 #[derive(Debug)]
@@ -34,8 +31,6 @@ pub(super) struct Context {
     pub(super) streams: ByIdentity,
     pub(super) reply_bytes: ByIdentity,
     pub(super) buffers: Buffers,
-    /// Each of these calls holds a copy of a recording.
-    pub(super) recording_calls: Semaphore,
     /// Runs the tasks of established connections.
     pub(super) runtime: Handle,
     /// Limits log lines about connections of clients with a certificate.
@@ -57,7 +52,6 @@ impl Context {
             streams: ByIdentity::new(IDENTITY_STREAMS_MAX),
             reply_bytes: ByIdentity::new(IDENTITY_REPLY_BYTES_MAX),
             buffers,
-            recording_calls: Semaphore::new(RECORDING_CALLS_MAX),
             config,
             runtime: Handle::current(),
             close_log: LogLimit::default(),

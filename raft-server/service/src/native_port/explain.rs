@@ -4,7 +4,7 @@ use raft_server_node::NodeHandle;
 use raft_server_protocol::wire::{ExplanationReport, FindingReport};
 
 /// The present explanation.
-pub(super) async fn explain(node: &NodeHandle) -> ExplanationReport {
+pub(crate) async fn explain(node: &NodeHandle) -> ExplanationReport {
     let explanation = node.explain().await;
     let lines = explanation.lines();
     let findings =

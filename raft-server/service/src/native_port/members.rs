@@ -20,7 +20,7 @@ use super::config::MemberAddresses;
 /// The addresses of the members: those of the membership in force and, where it has none, those of
 /// the configuration.
 #[derive(Debug)]
-pub(super) struct Members {
+pub(crate) struct Members {
     in_force: watch::Receiver<MembershipInForce>,
     listed: RwLock<BTreeMap<NodeId, MemberAddresses>>,
 }
@@ -38,7 +38,7 @@ pub(super) enum SharedAddress {
 }
 
 impl Members {
-    pub(super) fn new(node: &NodeHandle, listed: BTreeMap<NodeId, MemberAddresses>) -> Self {
+    pub(crate) fn new(node: &NodeHandle, listed: BTreeMap<NodeId, MemberAddresses>) -> Self {
         Self { in_force: node.membership(), listed: RwLock::new(listed) }
     }
 
@@ -84,7 +84,7 @@ impl Members {
     }
 
     /// The membership.
-    pub(super) fn report(&self, status: &NodeStatus) -> MembershipReport {
+    pub(crate) fn report(&self, status: &NodeStatus) -> MembershipReport {
         let raft = &status.raft;
         let membership = &raft.membership;
         let is_leading = raft.leader == Some(raft.node);

@@ -26,7 +26,6 @@ mod pings;
 mod reads;
 mod refusals;
 mod response_size;
-mod saves;
 mod service;
 mod settings;
 mod status;
@@ -38,7 +37,10 @@ pub use config::{
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT, MemberAddresses,
 };
 pub use error::ClientApiError;
+pub(crate) use explain::explain;
 pub use listener::ClientApi;
+pub(crate) use members::Members;
 pub use monitor::{ClientApiMonitor, ClientApiStatus};
+pub(crate) use status::status;
 
 pub use crate::service::console::Console;

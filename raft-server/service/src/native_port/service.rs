@@ -28,10 +28,11 @@ use super::members::{Members, change_of};
 use super::reads::PassedBarrier;
 use super::refusals::{for_client, invalid};
 use super::response_size::output_bytes_max;
-use super::saves::{PART_BYTES, Saves};
 use super::status::status;
 use super::{admission, settings, timing};
-use crate::service::{Candidate, ConnectionBudget, NoOutput, Refused, Retry, Services};
+use crate::service::{
+    Candidate, ConnectionBudget, NoOutput, Refused, Retry, SAVE_PART_BYTES, Saves, Services,
+};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
@@ -62,7 +63,7 @@ impl Service {
             node,
             disk_reads: DiskReads::new(services.read_threads().clone()),
             reader,
-            saves: Saves::new(config.network.clone()),
+            saves: services.saves().clone(),
             services,
         }
     }
@@ -220,7 +221,7 @@ impl Service {
             }
             SnapshotRequest::Begin => (self.saves.begin(client.identity, &self.node).await, None),
             SnapshotRequest::Read { id, offset } => {
-                let charge = client.budget.charge(PART_BYTES as u64).await;
+                let charge = client.budget.charge(SAVE_PART_BYTES as u64).await;
                 (self.saves.read(client.identity, id, offset).await, charge)
             }
         };

@@ -9,7 +9,7 @@ use raft_server_store::KvReader;
 use crate::service::{quota_problem, state_problem};
 
 /// The state of a node, and what is wrong with it.
-pub(super) async fn status(
+pub(crate) async fn status(
     cluster: ClusterId,
     node: &NodeHandle,
     reader: &KvReader,

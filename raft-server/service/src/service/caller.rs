@@ -204,7 +204,7 @@ impl Services {
 
     /// Checks that a caller may read the status and the alarms. As in etcd, a common name needs no user for that:
     /// `etcdctl endpoint health` runs with such certificates.
-    pub(super) async fn permit_health_check(&self, caller: &Caller) -> Result<(), Error> {
+    pub(crate) async fn permit_health_check(&self, caller: &Caller) -> Result<(), Error> {
         if caller.naming == Naming::CommonName && caller.token.is_none() {
             return self.until_replayed().await;
         }

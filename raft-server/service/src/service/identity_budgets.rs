@@ -7,6 +7,8 @@ use super::options::ServiceLimits;
 
 /// Snapshots for etcd that a node saves at a time. Each takes a thread, and about the size of the store on its disk.
 const SNAPSHOTS_MAX: usize = 2;
+/// The recordings that are sent at a time. Each is in memory as a whole.
+const RECORDINGS_MAX: usize = 2;
 /// Large revisions that are being sent to the watches of one identity. Each is in memory as a whole.
 const LARGE_REVISIONS_MAX: usize = 3;
 
@@ -18,6 +20,7 @@ pub(super) struct Budgets {
     pub(super) large_revisions: ByIdentity,
     pub(super) keep_alives: ByIdentity,
     pub(super) snapshots: Arc<Budget>,
+    pub(super) recordings: Arc<Budget>,
 }
 
 impl Budgets {
@@ -28,6 +31,7 @@ impl Budgets {
             large_revisions: ByIdentity::new(LARGE_REVISIONS_MAX),
             keep_alives: ByIdentity::new(limits.keep_alives_max),
             snapshots: Budget::new(SNAPSHOTS_MAX),
+            recordings: Budget::new(RECORDINGS_MAX),
         }
     }
 }

@@ -20,7 +20,7 @@ impl Services {
     }
 
     /// The overview of this node; empty while it starts.
-    pub(super) async fn own_overview(&self) -> Bytes {
+    pub(crate) async fn own_overview(&self) -> Bytes {
         let Some(console) = &self.0.config.console else { return Bytes::new() };
         console.overview().await.unwrap_or_default().into()
     }

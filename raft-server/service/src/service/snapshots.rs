@@ -33,11 +33,7 @@ impl Services {
         _: Empty,
     ) -> Result<impl Stream<Item = Result<SnapshotResponse, Error>> + Send + use<>, Error> {
         self.prepare_read(true).await?;
-        if self.0.node.leadership().leader.is_some() {
-            // A member that cannot catch up may hold the last copy of the data.
-            let _ = self.read_barrier().await;
-        }
-        let authorized = self.permit(caller, may_save).await?;
+        let authorized = self.permit_saving(caller).await?;
         let place = Arc::clone(&self.0.budgets.snapshots).wait(1, Fit::Whole).await;
         let (parts, receiver) = mpsc::channel(1);
         let (services, caller) = (self.clone(), caller.clone());
@@ -69,6 +65,15 @@ impl Services {
                 None => task.await.unwrap_or(Err(Error::STOPPED)).map(|()| None),
             }
         }))
+    }
+
+    /// Catches up if that is possible, and checks that a caller may save the state of this member.
+    pub(crate) async fn permit_saving(&self, caller: &Caller) -> Result<Authorized, Error> {
+        if self.0.node.leadership().leader.is_some() {
+            // A member that cannot catch up may hold the last copy of the data.
+            let _ = self.read_barrier().await;
+        }
+        self.permit(caller, may_save).await
     }
 
     async fn write_snapshot(&self, parts: &Parts) -> Result<ExportedFile, Error> {
@@ -116,7 +121,7 @@ impl Services {
 }
 
 /// The file has all keys, and the hashes of all passwords.
-fn may_save(grants: &Grants) -> Result<(), Denied> {
+pub(super) fn may_save(grants: &Grants) -> Result<(), Denied> {
     grants.permit_administration("save a snapshot").and_then(|()| grants.permit_snapshot())
 }
 

@@ -28,6 +28,7 @@ use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
+use super::saves::Saves;
 use super::successors::Successors;
 use super::watchers::hub::Hub;
 use crate::timing::RequestReporter;
@@ -63,6 +64,7 @@ pub(super) struct State {
     /// Each contender whose key may have to be withdrawn has a receiver.
     pub(super) contenders: watch::Sender<()>,
     pub(super) successors: Successors,
+    pub(super) saves: Saves,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
@@ -160,6 +162,7 @@ impl Services {
             long_commands: Budget::new(1),
             contenders: watch::Sender::default(),
             successors: Successors::default(),
+            saves: Saves::new(config.network.clone()),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),

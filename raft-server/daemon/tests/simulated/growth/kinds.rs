@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 9] = [
+const WITHOUT_CASE: [&str; 12] = [
     // The port answers them with a constant.
     "Health/Check",
     "Health/Watch",
@@ -16,6 +16,10 @@ const WITHOUT_CASE: [&str; 9] = [
     "Call::Overview",
     "Call::LogLevel",
     "Call::Recording",
+    // They carry requests of the native port to the same code.
+    "Admin/Request",
+    "Admin/Overview",
+    "Admin/Recording",
     // They are for a store that was imported with `--follow`, which refuses the writes of all other cases.
     "Follow/State",
     "Follow/Step",

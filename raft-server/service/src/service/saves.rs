@@ -1,6 +1,6 @@
 //! Captured states that clients read in parts, for backups.
 //!
-//! Each belongs to the certificate identity of a client: another one can neither read nor end it.
+//! Each belongs to the identity of a client: another one can neither read nor end it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,7 @@ const TARGET: &str = "raft_server::kv::saves";
 /// How long a save waits for a quorum to confirm that the state is current.
 const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(2);
 /// Bytes of one part.
-pub(super) const PART_BYTES: usize = 1 << 20;
+pub(crate) const SAVE_PART_BYTES: usize = 1 << 20;
 /// Captured states at a time: each keeps files of the database that it has replaced.
 const SAVES_MAX: usize = 4;
 /// Those of one identity, so that it leaves places to others.
@@ -35,7 +35,7 @@ const NOT_KEPT: &str = "the captured state is no longer kept: no part was reques
 
 /// The captured states that clients read.
 #[derive(Clone, Debug)]
-pub(super) struct Saves {
+pub(crate) struct Saves {
     state: Arc<Mutex<State>>,
     /// Simulated networks have no separate threads.
     network: UdpNetwork,
@@ -81,22 +81,22 @@ struct Save {
 }
 
 impl Saves {
-    pub(super) fn new(network: UdpNetwork) -> Self {
+    pub(crate) fn new(network: UdpNetwork) -> Self {
         Self { state: Arc::default(), network, held: watch::Sender::new(()) }
     }
 
     /// Gives all captured states up, also while a client reads one.
-    pub(super) fn end(&self) {
+    pub(crate) fn end(&self) {
         self.state().open.clear();
     }
 
     /// Waits until the files of all captured states are closed.
-    pub(super) async fn ended(&self) {
+    pub(crate) async fn ended(&self) {
         self.held.closed().await;
     }
 
     /// Captures the state machine of the node for a client.
-    pub(super) async fn begin(&self, client: &PeerIdentity, node: &NodeHandle) -> SnapshotResponse {
+    pub(crate) async fn begin(&self, client: &PeerIdentity, node: &NodeHandle) -> SnapshotResponse {
         let (sender, requests) = mpsc::channel(1);
         let id = {
             let mut state = self.state();
@@ -120,7 +120,7 @@ impl Saves {
     }
 
     /// Reads the next part for the client that began.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         &self,
         client: &PeerIdentity,
         id: u64,
@@ -245,7 +245,7 @@ impl Save {
     }
 
     fn read(&mut self) -> Result<Bytes, StorageFailure> {
-        let mut part = vec![0; PART_BYTES];
+        let mut part = vec![0; SAVE_PART_BYTES];
         let mut filled = 0;
         while filled < part.len() {
             match self.source.read(&mut part[filled..])? {

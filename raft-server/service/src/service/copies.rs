@@ -1,0 +1,73 @@
+//! Backups in the native format, and recordings. Both ports share their limits.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use raft_server_node::{Moment, RecordingError};
+use raft_server_protocol::wire::{RecordedMoment, SnapshotRequest, SnapshotResponse};
+use raft_server_store::etcd_types::{Code, Error};
+use raft_transport_quic::tls::PeerIdentity;
+
+use super::budgets::Share;
+use super::caller::{Authorized, Caller};
+use super::saves::Saves;
+use super::snapshots::may_save;
+use super::state::Services;
+
+/// The bytes of a recording in one response.
+pub(crate) const RECORDING_PART_BYTES: usize = 256 << 10;
+
+impl Services {
+    pub(crate) fn saves(&self) -> &Saves {
+        &self.0.saves
+    }
+
+    /// Begins or continues a backup for a client of the etcd port. Each part needs the rights of the method Snapshot.
+    pub(crate) async fn back_up(
+        &self,
+        caller: &Caller,
+        request: SnapshotRequest,
+    ) -> Result<SnapshotResponse, Error> {
+        self.check_state().await?;
+        let client = |authorized: Authorized| PeerIdentity::Client {
+            cluster: self.0.config.cluster,
+            name: caller.identity(authorized.account.as_ref()),
+        };
+        match request {
+            SnapshotRequest::Begin => {
+                let client = client(self.permit_saving(caller).await?);
+                Ok(self.0.saves.begin(&client, &self.0.node).await)
+            }
+            SnapshotRequest::Read { id, offset } => {
+                let client = client(self.permit(caller, may_save).await?);
+                Ok(self.0.saves.read(&client, id, offset).await)
+            }
+            SnapshotRequest::CompactLog => {
+                Err(Error::new(Code::Unimplemented, "only the native port compacts the log"))
+            }
+        }
+    }
+
+    /// What the flight recorder has about a moment. The caller checks the rights, and keeps the share until it has
+    /// sent the recording.
+    pub(crate) async fn recording(&self, moment: RecordedMoment) -> Result<(Bytes, Share), Error> {
+        let Some(place) = self.0.budgets.recordings.take(1) else {
+            return Err(Error::unavailable(&"the node sends its recording to others"));
+        };
+        let moment = if let RecordedMoment::Election(term) = moment {
+            Moment::Election(term)
+        } else if let RecordedMoment::UnixMilliseconds(millis) = moment {
+            UNIX_EPOCH.checked_add(Duration::from_millis(millis)).map_or(Moment::Now, Moment::Time)
+        } else {
+            Moment::Now
+        };
+        match self.0.node.recording(moment).await {
+            Ok(file) => Ok((file.into(), place)),
+            Err(RecordingError::Off) => {
+                let text = "the node does not record: its recording_bytes is 0";
+                Err(Error::new(Code::FailedPrecondition, text))
+            }
+            Err(error) => Err(Error::unavailable(&error)),
+        }
+    }
+}
