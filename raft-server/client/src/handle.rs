@@ -266,7 +266,8 @@ impl Client {
     /// # Errors
     /// When the node does not respond in time, or cannot capture its state.
     pub async fn save_snapshot(&self, endpoint: &str) -> Result<SnapshotDownload, Error> {
-        SnapshotDownload::begin(Arc::clone(&self.caller), endpoint).await
+        let caller = Arc::clone(&self.caller);
+        SnapshotDownload::begin(caller, endpoint).await
     }
 
     /// Compacts the log of the node at an endpoint now, whatever its settings keep, and returns the

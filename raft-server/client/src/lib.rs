@@ -78,5 +78,5 @@ pub use keep_alive::KeepAlive;
 pub use leases::Lease;
 pub use lock::Lock;
 pub use raft_server_protocol as protocol;
-pub use snapshots::SnapshotDownload;
+pub use snapshots::{SnapshotDownload, SnapshotTransport};
 pub use watch::Watch;

@@ -1,6 +1,7 @@
 //! Requests about the log and the snapshots of one node.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +19,33 @@ const KEPT_TIME: Duration = Duration::from_secs(30);
 /// The pause before a part is requested again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// The response to a request that is in flight.
+type Pending<'a> = Pin<Box<dyn Future<Output = Result<ResponseBody, Error>> + Send + 'a>>;
+
+/// What carries the requests of a [`SnapshotDownload`] to a node: its native port, or its etcd port.
+#[doc(hidden)]
+pub trait SnapshotTransport: Send + Sync {
+    /// Sends a request that may wait for the node's disk.
+    fn request<'a>(&'a self, endpoint: &'a str, body: RequestBody) -> Pending<'a>;
+
+    /// The time limit of such a request.
+    fn time_max(&self) -> Duration;
+}
+
+impl SnapshotTransport for Caller {
+    fn request<'a>(&'a self, endpoint: &'a str, body: RequestBody) -> Pending<'a> {
+        Box::pin(self.call_disk_at(endpoint, body))
+    }
+
+    fn time_max(&self) -> Duration {
+        self.disk_timeout()
+    }
+}
+
 /// The captured state of a node while it is read. The node keeps it until its end was read, or until
 /// no part was read for 30 seconds.
 pub struct SnapshotDownload {
-    caller: Arc<Caller>,
+    transport: Arc<dyn SnapshotTransport>,
     endpoint: String,
     id: u64,
     last: LogId,
@@ -33,15 +57,19 @@ pub struct SnapshotDownload {
 
 impl SnapshotDownload {
     /// Captures the state of the node at an endpoint.
-    pub(crate) async fn begin(caller: Arc<Caller>, endpoint: &str) -> Result<Self, Error> {
-        let response = request(&caller, endpoint, SnapshotRequest::Begin).await?;
+    #[doc(hidden)]
+    pub async fn begin(
+        transport: Arc<dyn SnapshotTransport>,
+        endpoint: &str,
+    ) -> Result<Self, Error> {
+        let response = request(&*transport, endpoint, SnapshotRequest::Begin).await?;
         let response = checked(endpoint, response)?;
         let SnapshotResponse::Begun { id, last, membership, size_estimate } = response else {
             return Err(unexpected(&ResponseBody::Snapshot(response)));
         };
         let endpoint = endpoint.to_owned();
         let (offset, checksum) = (0, 0);
-        Ok(Self { caller, endpoint, id, last, membership, size_estimate, offset, checksum })
+        Ok(Self { transport, endpoint, id, last, membership, size_estimate, offset, checksum })
     }
 
     /// The last entry that it covers.
@@ -77,10 +105,10 @@ impl SnapshotDownload {
     /// begin again.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let read = SnapshotRequest::Read { id: self.id, offset: self.offset };
-        let end = Instant::now() + self.caller.disk_timeout();
+        let end = Instant::now() + self.transport.time_max();
         let mut deadline = None;
         let response = loop {
-            match request(&self.caller, &self.endpoint, read.clone()).await {
+            match request(&*self.transport, &self.endpoint, read.clone()).await {
                 Err(Error::Unavailable { reason }) => {
                     let deadline =
                         *deadline.get_or_insert_with(|| end.min(Instant::now() + KEPT_TIME));
@@ -121,12 +149,12 @@ pub(crate) async fn compact_log(caller: &Caller, endpoint: &str) -> Result<LogIn
 }
 
 async fn request(
-    caller: &Caller,
+    transport: &dyn SnapshotTransport,
     endpoint: &str,
     request: SnapshotRequest,
 ) -> Result<SnapshotResponse, Error> {
     let body = RequestBody::Snapshot(request);
-    let body = caller.call_disk_at(endpoint, body).await?;
+    let body = transport.request(endpoint, body).await?;
     let ResponseBody::Snapshot(response) = body else { return Err(unexpected(&body)) };
     Ok(response)
 }

@@ -83,6 +83,12 @@ impl Connection {
         Ok(self)
     }
 
+    /// Lets the calls of this clone wait without [`Options::silence_max`], for a caller that limits their time itself.
+    #[must_use]
+    pub fn without_silence_max(self) -> Self {
+        Self { silence_max: None, ..self }
+    }
+
     /// A call with one request and one response.
     pub async fn call<Q: Message, A: Message + Default>(
         &self,

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 
 use clap::Args;
 use raft_core::NodeId;
-use raft_server_daemon::overview::overview_at;
 use raft_server_protocol::commands::Revision;
 
+use super::admin::{Admin, AdminArgs};
 use super::cluster_args::ClusterArgs;
 use super::each_node::{Responses, at_each_node};
 use super::outcome::{Ended, VerbError};
@@ -43,8 +43,8 @@ pub(crate) async fn transfer(args: TransferArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
-    let results =
-        at_each_node(&args, async |client, address| client.compact_log(address).await).await?;
+    let (admin, client) = Admin::native(&args)?;
+    let results = at_each_node(&admin, async |address| client.compact_log(address).await).await;
     Printer::new(args.output).logs_compacted(&results).map_err(VerbError::Print)?;
     match results.iter().filter(|(_, result)| result.is_err()).count() {
         0 => Ok(Ended::Done),
@@ -52,31 +52,32 @@ pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
     }
 }
 
-pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
+pub(crate) async fn status(args: AdminArgs) -> Result<Ended, VerbError> {
+    let admin = args.open()?;
     let expiries = RefCell::new(Expiries::default());
     let tcp_use = RefCell::new(TcpUse::default());
     let stores = RefCell::new(Stores::default());
-    let reports = at_each_node(&args, async |client, address| {
-        let report = client.status_of(address).await?;
-        expiries.borrow_mut().record(report.node, client.certificate_expiry_of(address));
-        let overview = overview_at(client, address).await;
+    let reports = at_each_node(&admin, async |address| {
+        let report = admin.status_of(address).await?;
+        expiries.borrow_mut().record(report.node, admin.certificate_expiry_of(address));
+        let overview = admin.overview(address).await;
         let (peers, store) = overview.map(|it| (it.peers_over_tcp, it.store)).unzip();
-        tcp_use.borrow_mut().record(report.node, client.is_over_tcp(address), peers);
+        tcp_use.borrow_mut().record(report.node, admin.is_over_tcp(address), peers);
         stores.borrow_mut().record(report.node, store.flatten());
         Ok(report)
     })
-    .await?;
-    Printer::new(args.output)
+    .await;
+    Printer::new(args.output())
         .status(&reports, &expiries.into_inner(), &tcp_use.into_inner(), &stores.into_inner())
         .map_err(VerbError::Print)?;
     led(&reports, |report| report.leader)
 }
 
 /// Requests the explanations of all nodes, and prints them in their order.
-pub(crate) async fn explain(args: ClusterArgs) -> Result<Ended, VerbError> {
-    let reports =
-        at_each_node(&args, async |client, address| client.explain(address).await).await?;
-    Printer::new(args.output).explanations(&reports).map_err(VerbError::Print)?;
+pub(crate) async fn explain(args: AdminArgs) -> Result<Ended, VerbError> {
+    let admin = args.open()?;
+    let reports = at_each_node(&admin, async |address| admin.explain(address).await).await;
+    Printer::new(args.output()).explanations(&reports).map_err(VerbError::Print)?;
     led(&reports, |report| report.leader)
 }
 

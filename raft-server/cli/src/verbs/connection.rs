@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use raft_server_client::ClientConfig;
+use raft_server_daemon::certificates::certificate::Certificate;
 use raft_server_daemon::terminal::printable::one_line;
 use raft_transport_quic::tls::{TlsError, TlsLoader};
 
+use super::etcd_access::{EtcdAccess, LoginArgs, Named};
 use crate::client_file::{ClientFile, ClientFileError};
 use crate::duration_args::seconds_or_time;
 use crate::sourced::Sourced;
@@ -27,7 +29,8 @@ pub(crate) struct ConnectionValues {
     /// Client file, as written by `raft-server init` or `dev` [default: raft-dev/client.toml]
     #[arg(long = "client", value_name = "FILE", env = "RAFT_CLIENT")]
     client_file: Option<PathBuf>,
-    /// Client addresses of the nodes, HOST:PORT, separated by commas
+    /// Client addresses of the nodes, HOST:PORT, separated by commas. `status`, `explain`, `backup`, `snapshot save` and
+    /// `record save` also take the URLs of etcd ports
     #[arg(id = ENDPOINTS, long, value_delimiter = ',', value_name = "ADDRESS", env = "RAFT_ENDPOINTS")]
     endpoints: Vec<String>,
     /// Certificates of the authorities (PEM)
@@ -52,7 +55,8 @@ pub(crate) struct ConnectionValues {
 pub(crate) enum ConnectionError {
     #[error(
         "no cluster is given: start one with `raft-server dev` in this directory, name a client \
-         file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `raft-server init`, or set --endpoints, --cacert, --cert and --key"
+         file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `raft-server init`, or set --endpoints, --cacert, --cert and --key; \
+         for a cluster that runs as etcd, give `status`, `explain`, `backup` or `record save` the --endpoints of etcdctl"
     )]
     NoFile,
     #[error(transparent)]
@@ -68,6 +72,8 @@ pub(crate) enum ConnectionError {
     Timeout(f64),
     #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),
+    #[error("{}", one_line(.0))]
+    Etcd(String),
 }
 
 /// Takes any number: [`ConnectionError::Timeout`] states the bounds.
@@ -78,19 +84,72 @@ fn seconds(text: &str) -> Result<f64, String> {
 impl ConnectionArgs {
     /// The client's configuration: flags override the environment, which overrides the client file.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, ConnectionError> {
-        if let Some(seconds) = self.args.timeout
-            && !(seconds > 0.0 && seconds <= 3600.0)
-        {
-            return Err(ConnectionError::Timeout(seconds));
-        }
+        let timeout = self.timeout()?;
         let file = self.file()?;
         let tls = TlsLoader::load(file.tls_files(), file.crl.clone())?.identity().clone();
         let mut config = ClientConfig::new(file.endpoints, tls);
-        if let Some(seconds) = self.args.timeout {
-            config.timeout = Duration::from_secs_f64(seconds);
-            config.disk_timeout = Some(config.timeout);
+        if let Some(timeout) = timeout {
+            (config.timeout, config.disk_timeout) = (timeout, Some(timeout));
         }
         Ok(config)
+    }
+
+    /// The way to the etcd ports; `None` if the command is for the native ports. A URL always names an etcd port.
+    /// Otherwise a client file or a certificate for the native port takes precedence over etcdctl's variables.
+    pub(super) fn etcd_access(
+        &self,
+        login: &LoginArgs,
+    ) -> Result<Option<EtcdAccess>, ConnectionError> {
+        let ConnectionValues { endpoints: texts, cacert, cert, tls_key, crl, .. } = &self.args;
+        let has_url = texts.iter().any(|text| text.contains("://"));
+        let trimmed = texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty());
+        let endpoints: Vec<String> =
+            if has_url { trimmed.map(str::to_owned).collect() } else { endpoints(texts, None)? };
+        let refusal = |text: &str| Err(ConnectionError::Etcd(text.to_owned()));
+        if self.names_nodes() && endpoints.is_empty() {
+            return Err(ConnectionError::Endpoint { text: String::new(), file: None });
+        }
+        if !has_url && self.has_native_identity() {
+            if login.is_given() {
+                return refusal(
+                    "--user and --password are for etcd ports: give --endpoints their URLs",
+                );
+            }
+            return Ok(None);
+        }
+        let (cacert, cert, key) = (cacert.clone(), cert.clone(), tls_key.clone());
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let access = EtcdAccess::of(Named { endpoints, cacert, cert, key }, login, &variable);
+        let access = access.map_err(ConnectionError::Etcd)?;
+        if access.is_some() && crl.is_some() {
+            return refusal(
+                "revocation lists are not checked at etcd ports: remove --crl or RAFT_CRL",
+            );
+        }
+        Ok(access)
+    }
+
+    /// The time limit, if one is given.
+    pub(super) fn timeout(&self) -> Result<Option<Duration>, ConnectionError> {
+        match self.args.timeout {
+            Some(seconds) if seconds > 0.0 && seconds <= 3600.0 => {
+                Ok(Some(Duration::from_secs_f64(seconds)))
+            }
+            Some(seconds) => Err(ConnectionError::Timeout(seconds)),
+            None => Ok(None),
+        }
+    }
+
+    /// A certificate that cannot be read counts: loading it reports why. So does a pipe, which can be read only once.
+    fn has_native_identity(&self) -> bool {
+        let is_foreign = |path: &Path| {
+            path.is_file() && Certificate::read(path).is_ok_and(|it| it.holder().is_none())
+        };
+        match (&self.args.client_file, &self.args.cert) {
+            (Some(_), _) => true,
+            (None, Some(certificate)) => !is_foreign(certificate),
+            (None, None) => Path::new(DEFAULT_FILE).exists(),
+        }
     }
 
     /// Whether the command line names the nodes that the command is about. A variable or a file names

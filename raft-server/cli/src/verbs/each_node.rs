@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft_core::NodeId;
-use raft_server_client::{Client, Error};
+use raft_server_client::Error;
 use raft_server_protocol::wire::MembershipReport;
 
-use super::clients;
-use super::cluster_args::ClusterArgs;
-use super::outcome::{VerbError, failure_at};
+use super::admin::Admin;
+use super::outcome::failure_at;
 
 /// The response of each node, or why there is none, with its address.
 pub(super) type Responses<T> = Vec<(String, Result<T, String>)>;
@@ -18,18 +17,15 @@ pub(super) type Responses<T> = Vec<(String, Result<T, String>)>;
 /// Sends a request to each node at the same time: to those that the command line names, or else to the
 /// endpoints of the client file and to every further member.
 pub(super) async fn at_each_node<T>(
-    args: &ClusterArgs,
-    request: impl AsyncFn(&Client, &str) -> Result<T, Error>,
-) -> Result<Responses<T>, VerbError> {
-    let config = args.connection.client_config()?;
-    let endpoints = config.endpoints.clone();
-    let client = clients::open(config)?;
-    let send = |address: String| request_from(&client, address, &request);
-    let mut known: BTreeSet<String> = endpoints.iter().cloned().collect();
+    admin: &Admin,
+    request: impl AsyncFn(&str) -> Result<T, Error>,
+) -> Responses<T> {
+    let send = |address: String| request_from(admin, address, &request);
+    let mut known: BTreeSet<String> = admin.endpoints.iter().cloned().collect();
     let mut pending: FuturesUnordered<_> = known.iter().cloned().map(&send).collect();
     let mut nodes = Vec::new();
     while let Some(node) = pending.next().await {
-        if !args.connection.names_nodes() {
+        if !admin.names_nodes {
             let members = node.membership.iter().flat_map(|report| &report.members);
             for address in members.filter_map(|member| member.client_address.clone()) {
                 if known.insert(address.clone()) {
@@ -39,7 +35,7 @@ pub(super) async fn at_each_node<T>(
         }
         nodes.push(node);
     }
-    Ok(in_order(&endpoints, nodes))
+    in_order(&admin.endpoints, nodes)
 }
 
 /// What is known of a node.
@@ -52,15 +48,15 @@ pub(super) struct Node<T> {
 }
 
 async fn request_from<T>(
-    client: &Client,
+    admin: &Admin,
     address: String,
-    request: &impl AsyncFn(&Client, &str) -> Result<T, Error>,
+    request: &impl AsyncFn(&str) -> Result<T, Error>,
 ) -> Node<T> {
     let failed = |error| Err(failure_at(&address, &error));
-    match client.status_of(&address).await {
+    match admin.status_of(&address).await {
         Ok(status) => {
-            let membership = client.membership_of(&address).await.ok();
-            let response = request(client, &address).await.or_else(failed);
+            let membership = admin.membership_of(&address).await.ok();
+            let response = request(&address).await.or_else(failed);
             Node { id: Some(status.node), membership, response, address }
         }
         Err(error) => Node { id: None, membership: None, response: failed(error), address },

@@ -4,6 +4,7 @@ use clap::Args;
 use raft_server_daemon::config::Span;
 use raft_server_protocol::wire::LogLevelChange;
 
+use super::admin::Admin;
 use super::cluster_args::ClusterArgs;
 use super::each_node::at_each_node;
 use super::outcome::{Ended, VerbError};
@@ -27,10 +28,9 @@ pub(crate) async fn run(args: LogLevelArgs) -> Result<Ended, VerbError> {
     let LogLevelArgs { filter, time, reset, cluster } = args;
     let set = filter.map(|filter| LogLevelChange::Set { filter, seconds: time.0.as_secs() });
     let change = set.or_else(|| reset.then_some(LogLevelChange::Reset));
-    let reports = at_each_node(&cluster, async |client, address| {
-        client.log_level(address, change.clone()).await
-    })
-    .await?;
+    let (admin, client) = Admin::native(&cluster)?;
+    let reports =
+        at_each_node(&admin, async |address| client.log_level(address, change.clone()).await).await;
     Printer::new(cluster.output).log_levels(&reports).map_err(VerbError::Print)?;
     match reports.iter().filter(|(_, report)| report.is_err()).count() {
         0 => Ok(Ended::Done),

@@ -1,5 +1,6 @@
 //! The commands that send requests to a cluster.
 
+mod admin;
 mod bench;
 mod clients;
 mod cluster;
@@ -7,6 +8,8 @@ mod cluster_args;
 mod connection;
 mod deletion;
 mod each_node;
+mod etcd_access;
+mod etcd_port;
 mod keys;
 mod leases;
 mod lock;

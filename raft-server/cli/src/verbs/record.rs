@@ -6,10 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use raft_core::{Node, Term, recording};
-use raft_server_client::Client;
 use raft_server_protocol::wire::RecordedMoment;
 
-use super::cluster_args::ClusterArgs;
+use super::admin::AdminArgs;
 use super::each_node::at_each_node;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
 use super::snapshot::{check_new, file_error};
@@ -35,7 +34,7 @@ pub(crate) struct SaveArgs {
     #[arg(long, value_name = "TIME", value_parser = utc_time, conflicts_with = "term")]
     at: Option<SystemTime>,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    cluster: AdminArgs,
 }
 
 pub(crate) async fn run(RecordCommand::Save(args): RecordCommand) -> Result<Ended, VerbError> {
@@ -47,13 +46,14 @@ pub(crate) async fn run(RecordCommand::Save(args): RecordCommand) -> Result<Ende
         (None, Some(millis)) => RecordedMoment::UnixMilliseconds(millis),
         (None, None) => RecordedMoment::Now,
     };
-    let request = async |client: &Client, address: &str| {
-        let recording = client.recording(address, moment).await?;
-        let status = client.status_of(address).await.ok();
+    let admin = cluster.open()?;
+    let request = async |address: &str| {
+        let recording = admin.recording(address, moment).await?;
+        let status = admin.status_of(address).await.ok();
         Ok((Bytes::from(recording), status.map(|status| status.term)))
     };
     let (mut all, mut lengths, mut is_found) = (Vec::new(), Vec::new(), false);
-    for (address, response) in at_each_node(&cluster, request).await? {
+    for (address, response) in at_each_node(&admin, request).await {
         let length = response.map(|(recording, last_term)| {
             all.extend_from_slice(&recording);
             is_found = is_found || may_have(&recording, last_term, moment);
@@ -71,7 +71,7 @@ pub(crate) async fn run(RecordCommand::Save(args): RecordCommand) -> Result<Ende
         _ => String::new(),
     };
     let written = is_written.then_some((file.as_path(), options.as_str()));
-    Printer::new(cluster.output).recordings(written, &lengths).map_err(VerbError::Print)?;
+    Printer::new(cluster.output()).recordings(written, &lengths).map_err(VerbError::Print)?;
     match (is_written, is_found) {
         (true, true) => Ok(Ended::Done),
         (true, false) => Err(VerbError::NotRecorded),

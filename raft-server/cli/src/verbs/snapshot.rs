@@ -9,8 +9,7 @@ use raft_server_daemon::terminal::stderr::note;
 use raft_server_node::{BackupError, BackupWriter};
 use raft_storage::open_snapshot_file;
 
-use super::clients;
-use super::cluster_args::ClusterArgs;
+use super::admin::AdminArgs;
 use super::outcome::{Ended, VerbError};
 use super::repeat::repeat;
 use crate::output::Printer;
@@ -20,7 +19,7 @@ pub(crate) struct SaveArgs {
     /// The file to write, which must not exist
     file: PathBuf,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    cluster: AdminArgs,
 }
 
 #[derive(Args, Debug)]
@@ -29,7 +28,7 @@ pub(crate) struct BackupArgs {
     #[arg(long, value_name = "DIRECTORY", default_value = ".")]
     directory: PathBuf,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    cluster: AdminArgs,
 }
 
 pub(crate) async fn save(args: SaveArgs) -> Result<Ended, VerbError> {
@@ -72,15 +71,13 @@ async fn backup_once(args: &BackupArgs) -> Result<Ended, VerbError> {
 }
 
 /// Captures the state of the first node that responds and has a leader. The state of another one may be the last copy.
-async fn begin(cluster: &ClusterArgs) -> Result<SnapshotDownload, VerbError> {
-    let config = cluster.connection.client_config()?;
-    let endpoints = config.endpoints.clone();
-    let client = clients::open(config)?;
+async fn begin(cluster: &AdminArgs) -> Result<SnapshotDownload, VerbError> {
+    let admin = cluster.open()?;
     let (mut failure, mut leaderless) = (VerbError::NoResponse, None);
-    for endpoint in endpoints {
-        match client.save_snapshot(&endpoint).await {
+    for endpoint in &admin.endpoints {
+        match admin.save_snapshot(endpoint).await {
             Ok(download) => {
-                if !client.status_of(&endpoint).await.is_ok_and(|it| it.leader.is_none()) {
+                if !admin.status_of(endpoint).await.is_ok_and(|it| it.leader.is_none()) {
                     return Ok(download);
                 }
                 leaderless.get_or_insert(download);
@@ -99,7 +96,7 @@ async fn begin(cluster: &ClusterArgs) -> Result<SnapshotDownload, VerbError> {
 async fn compare(
     mut download: SnapshotDownload,
     path: &Path,
-    cluster: &ClusterArgs,
+    cluster: &AdminArgs,
 ) -> Result<Ended, VerbError> {
     let mut checksum = 0;
     let mut progress = Progress::new("comparing");
@@ -114,7 +111,7 @@ async fn compare(
         let reason = "it exists already and holds another state, perhaps of another cluster";
         return Err(file_error(path, &reason));
     }
-    Printer::new(cluster.output).saved(path, metadata).map_err(VerbError::Print)?;
+    Printer::new(cluster.output()).saved(path, metadata).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }
 
@@ -134,7 +131,7 @@ pub(super) fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbErr
 async fn write(
     mut download: SnapshotDownload,
     path: &Path,
-    cluster: &ClusterArgs,
+    cluster: &AdminArgs,
 ) -> Result<Ended, VerbError> {
     let failed = |error| unsaved(path, error);
     let membership = download.membership().clone();
@@ -146,6 +143,6 @@ async fn write(
     }
     let metadata = file.finish().map_err(failed)?;
     drop(progress);
-    Printer::new(cluster.output).saved(path, &metadata).map_err(VerbError::Print)?;
+    Printer::new(cluster.output()).saved(path, &metadata).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }

@@ -6,10 +6,9 @@ use clap::Args;
 use raft_server_daemon::process::signals::Signals;
 use tokio::time::MissedTickBehavior;
 
-use super::clients;
-use super::cluster_args::ClusterArgs;
+use super::admin::AdminArgs;
 use super::outcome::{Ended, VerbError};
-use super::statuses::{Scope, Statuses};
+use super::statuses::Statuses;
 use crate::duration_args::seconds_or_time;
 use crate::output::{Format, Printer, Screen};
 
@@ -28,18 +27,15 @@ pub(crate) struct StatusArgs {
     )]
     pub(super) watch: Option<Duration>,
     #[command(flatten)]
-    pub(super) cluster: ClusterArgs,
+    pub(super) cluster: AdminArgs,
 }
 
 /// Shows the status until a signal arrives or nobody reads it.
-pub(super) async fn run(args: ClusterArgs, interval: Duration) -> Result<Ended, VerbError> {
-    let config = args.connection.client_config()?;
-    let scope = if args.connection.names_nodes() { Scope::Endpoints } else { Scope::Members };
-    let endpoints = config.endpoints.clone();
-    let mut statuses = Statuses::new(clients::open(config)?, endpoints, scope);
+pub(super) async fn run(args: AdminArgs, interval: Duration) -> Result<Ended, VerbError> {
+    let mut statuses = Statuses::new(args.open()?);
     let mut signals = Signals::install().map_err(VerbError::Runtime)?;
-    let mut screen = if args.output == Format::Json { None } else { Screen::open() };
-    let printer = Printer::new(args.output);
+    let mut screen = if args.output() == Format::Json { None } else { Screen::open() };
+    let printer = Printer::new(args.output());
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

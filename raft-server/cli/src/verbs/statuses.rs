@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft_server_client::Client;
 use raft_server_protocol::wire::{Role, StatusReport};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use super::admin::Admin;
 use super::each_node::{Node, Responses, in_order};
 use super::outcome::failure_at;
 
@@ -15,22 +15,11 @@ use super::outcome::failure_at;
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 const SILENT: &str = "does not respond";
 
-/// The nodes whose status is requested.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Scope {
-    /// The endpoints alone.
-    Endpoints,
-    /// The endpoints, and the members of the newest membership.
-    Members,
-}
-
 /// The latest status of each node. A node has one request in flight at most, which may outlast a refresh: one
 /// that is down does not delay the others.
 #[derive(Debug)]
 pub(super) struct Statuses {
-    client: Client,
-    endpoints: Vec<String>,
-    scope: Scope,
+    admin: Admin,
     /// A node that does not respond keeps the membership that it has last reported, until a leader reports one.
     nodes: BTreeMap<String, Node<StatusReport>>,
     requests: JoinSet<Node<StatusReport>>,
@@ -39,9 +28,9 @@ pub(super) struct Statuses {
 }
 
 impl Statuses {
-    pub(super) fn new(client: Client, endpoints: Vec<String>, scope: Scope) -> Self {
+    pub(super) fn new(admin: Admin) -> Self {
         let (nodes, requested) = (BTreeMap::new(), BTreeMap::new());
-        Self { client, endpoints, scope, nodes, requests: JoinSet::new(), requested }
+        Self { admin, nodes, requests: JoinSet::new(), requested }
     }
 
     /// Requests each status, and returns the latest ones once all have arrived or `patience` is over. The first
@@ -71,8 +60,8 @@ impl Statuses {
         let newest = memberships.max_by_key(|report| report.version);
         let members = newest.iter().flat_map(|report| &report.members);
         let members = members.filter_map(|member| member.client_address.clone());
-        let members = members.filter(|_| self.scope == Scope::Members);
-        self.endpoints.iter().cloned().chain(members).collect()
+        let members = members.filter(|_| !self.admin.names_nodes);
+        self.admin.endpoints.iter().cloned().chain(members).collect()
     }
 
     fn request(&mut self, address: String) {
@@ -83,7 +72,7 @@ impl Statuses {
         let response = Err(SILENT.to_owned());
         let unknown = Node { address: address.clone(), id: None, membership: None, response };
         self.nodes.entry(address.clone()).or_insert(unknown);
-        self.requests.spawn(status_of(self.client.clone(), address));
+        self.requests.spawn(status_of(self.admin.clone(), address));
     }
 
     fn record(&mut self, mut node: Node<StatusReport>) {
@@ -110,13 +99,13 @@ impl Statuses {
                 node.response = Err(SILENT.to_owned());
             }
         }
-        in_order(&self.endpoints, self.nodes.values().cloned().collect())
+        in_order(&self.admin.endpoints, self.nodes.values().cloned().collect())
     }
 }
 
-async fn status_of(client: Client, address: String) -> Node<StatusReport> {
+async fn status_of(admin: Admin, address: String) -> Node<StatusReport> {
     let (status, membership) =
-        tokio::join!(client.status_of(&address), client.membership_of(&address));
+        tokio::join!(admin.status_of(&address), admin.membership_of(&address));
     let response = status.map_err(|error| failure_at(&address, &error));
     let id = response.as_ref().ok().map(|report| report.node);
     Node { address, id, membership: membership.ok(), response }

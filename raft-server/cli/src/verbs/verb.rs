@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use raft_server_daemon::process::exit::Failure;
 
+use super::admin::AdminArgs;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
 use super::{
@@ -59,7 +60,7 @@ pub(crate) enum Verb {
     Top(top::TopArgs),
     /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
-    Explain(ClusterArgs),
+    Explain(AdminArgs),
     /// Show the filter of the log of each member, or change it for some time
     #[command(after_help = EXIT_CODES)]
     LogLevel(log_level::LogLevelArgs),

@@ -10,9 +10,10 @@ use raft_server_protocol::wire::StatusReport;
 use tokio::time::{Instant, sleep};
 
 use super::error::BenchError;
+use crate::verbs::admin::Admin;
 use crate::verbs::each_node::Responses;
 use crate::verbs::outcome::VerbError;
-use crate::verbs::statuses::{Scope, Statuses};
+use crate::verbs::statuses::Statuses;
 
 /// The time between two requests for the status of a node.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -46,7 +47,7 @@ impl Observer {
         endpoints: Vec<String>,
         timeout: Duration,
     ) -> Result<Self, BenchError> {
-        let mut statuses = Statuses::new(client.clone(), endpoints, Scope::Members);
+        let mut statuses = Statuses::new(Admin::of_members(client.clone(), endpoints));
         let start = Instant::now();
         loop {
             let reports = statuses.refresh(timeout).await;
