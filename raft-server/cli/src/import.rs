@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server;
+use raft_storage::open_snapshot_file;
 use serde_json::json;
 
 use crate::config_args::ConfigArgs;
@@ -68,6 +69,13 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
         };
         return follow::run(args.sides, task, args.output);
     };
+    if file.is_file() && open_snapshot_file(file).is_ok() {
+        let remedy = "it has the native format: use `raft-server snapshot restore`";
+        return Err(Failure::new(
+            Exit::Storage,
+            format!("{} cannot be imported: {remedy}", file.display()),
+        ));
+    }
     let (config, _) = args.config.load()?;
     let summary =
         server::import(&config, file, args.bump_revision, args.term_floor.chosen(), args.follow)?;

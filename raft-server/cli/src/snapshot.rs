@@ -1,15 +1,15 @@
 //! `raft-server snapshot`: saves the state of a node to a file, inspects such a file, and makes a new
 //! cluster out of it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server;
 use raft_server_daemon::server::ClusterIdRule;
-use raft_server_daemon::terminal::progress::ShownSource;
-use raft_server_store::CapturedSummary;
+use raft_server_daemon::terminal::progress::{Progress, Reached, ShownSource};
+use raft_server_store::{CapturedSummary, EtcdSnapshot, EtcdSnapshotError};
 use serde_json::json;
 
 use crate::config_args::ConfigArgs;
@@ -23,7 +23,7 @@ pub(crate) enum SnapshotCommand {
     /// Save the state of a running node to a file
     #[command(after_help = verbs::EXIT_CODES)]
     Save(Box<verbs::SaveArgs>),
-    /// Verify a saved snapshot and show what it contains
+    /// Verify a saved snapshot, or a file of `etcdctl snapshot save`, and show what it contains
     Status(StatusArgs),
     /// Make the data directory of a member of a new cluster out of a saved snapshot
     #[command(after_help = RESTORE_HELP)]
@@ -76,6 +76,9 @@ pub(crate) fn run(command: SnapshotCommand) -> Result<ExitCode, Failure> {
 
 /// Reads the whole file: every checksum in it is verified.
 fn status(args: &StatusArgs) -> Result<(), Failure> {
+    if is_of_etcd(&args.file) {
+        return status_of_etcd(args);
+    }
     let mut reader = server::open_saved(&args.file)?;
     let size_bytes = reader.metadata().size_bytes;
     let mut shown = ShownSource::new("verifying", &mut *reader, size_bytes);
@@ -85,7 +88,69 @@ fn status(args: &StatusArgs) -> Result<(), Failure> {
     written(Printer::new(args.output).snapshot(reader.metadata(), &summary))
 }
 
+/// Whether a file begins like a database of etcd, which may be damaged or in use.
+fn is_of_etcd(file: &Path) -> bool {
+    // Opening a pipe would wait for its writer.
+    file.is_file()
+        && std::fs::File::open(file).is_ok()
+        && !matches!(EtcdSnapshot::members(file), Err(EtcdSnapshotError::OtherKind))
+}
+
+/// Checks every record as an import does, which sorts them in temporary files.
+fn status_of_etcd(args: &StatusArgs) -> Result<(), Failure> {
+    let unusable = |error: &dyn std::fmt::Display| server::unusable(&args.file, error);
+    let no_scratch = |error: &dyn std::fmt::Display| {
+        let file = args.file.display();
+        Failure::new(
+            Exit::Failure,
+            format!("cannot verify {file}: {error}; set TMPDIR to another directory"),
+        )
+    };
+    let size_bytes = args.file.metadata().map_err(|error| unusable(&error))?.len();
+    let shown = |what: &'static str| {
+        let mut progress = Progress::new(what);
+        move |bytes: u64| progress.update(Reached::Bytes(bytes, Some(size_bytes)))
+    };
+    let snapshot =
+        EtcdSnapshot::open(&args.file, shown("verifying")).map_err(|it| unusable(&it))?;
+    let scratch = tempfile::tempdir().map_err(|error| no_scratch(&error))?;
+    let summary = match snapshot.convert(scratch.path(), shown("sorting")) {
+        Ok(state) => state.summary(),
+        Err(error @ (EtcdSnapshotError::Scratch { .. } | EtcdSnapshotError::NoSpace { .. })) => {
+            return Err(no_scratch(&error));
+        }
+        Err(error) => return Err(unusable(&error)),
+    };
+    if args.output == Format::Json {
+        return print_json(&json!({
+            "format": "etcd",
+            "size_bytes": size_bytes,
+            "has_hash": snapshot.is_verified(),
+            "revision": summary.revision.get(),
+            "keys": summary.keys,
+            "leases": summary.leases,
+            "users": summary.users,
+        }));
+    }
+    print_text(&format!(
+        "format       etcd\nsize         {size_bytes} bytes\nhash         {}\nrevision     {}\n\
+         keys         {}\nleases       {}\nusers        {}",
+        if snapshot.is_verified() { "verified" } else { "none: only the structure is checked" },
+        summary.revision,
+        summary.keys,
+        summary.leases,
+        summary.users
+    ))
+}
+
 fn restore(args: RestoreArgs) -> Result<(), Failure> {
+    if is_of_etcd(&args.file) {
+        let remedy = "it has etcd's format: use `raft-server import` or `etcdutl snapshot restore`";
+        return Err(Failure::new(
+            Exit::Storage,
+            format!("{} cannot be restored by this command: {remedy}", args.file.display()),
+        ));
+    }
     let (config, _) = args.config.load()?;
     let rule = if args.same_cluster_id { ClusterIdRule::Same } else { ClusterIdRule::New };
     let summary =

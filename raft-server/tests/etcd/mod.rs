@@ -1,6 +1,7 @@
 //! The port for clients of etcd, on processes of the built binary.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod admin;
 mod auth;
 mod bursts;
 mod certificates;

@@ -23,14 +23,14 @@ const OPTIONS: Options = Options {
 
 /// The URL of a member for clients.
 #[derive(Clone, Debug)]
-pub(super) struct Url {
+pub(crate) struct Url {
     has_tls: bool,
     /// An IPv6 address has its brackets.
     host: String,
     port: u16,
 }
 
-pub(super) struct Endpoints {
+pub(crate) struct Endpoints {
     /// The flag that names them.
     pub(super) flag: &'static str,
     /// At least one.
@@ -62,7 +62,7 @@ impl Display for Url {
 
 impl Endpoints {
     /// `identity`: the files of a certificate and of its key.
-    pub(super) fn new(
+    pub(crate) fn new(
         flag: &'static str,
         urls: Vec<Url>,
         authority: Option<PathBuf>,
@@ -94,7 +94,7 @@ impl Endpoints {
         self.urls.len()
     }
 
-    pub(super) async fn connect(&self, url: &Url) -> Result<Connection, Error> {
+    pub(crate) async fn connect(&self, url: &Url) -> Result<Connection, Error> {
         let broken = |error: std::io::Error| Error::Broken(error.into());
         // Without the brackets, an IPv6 address may name its zone.
         let host = url.host.trim_matches(['[', ']']);

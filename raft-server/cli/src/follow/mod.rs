@@ -19,4 +19,5 @@ mod sides;
 mod users;
 
 pub(crate) use args::SidesArgs;
+pub(crate) use endpoints::{Endpoints, Url};
 pub(crate) use run::{Task, run};

@@ -47,7 +47,7 @@ fn labels(method: &MethodStatus) -> [(&'static str, String); 3] {
     let (service, name) = method.path.trim_start_matches('/').split_once('/').unwrap_or_default();
     let kind = match (service, name) {
         ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
-        (_, "RangeStream" | "Snapshot" | "Observe" | "Watch") => "server_stream",
+        (_, "RangeStream" | "Snapshot" | "Observe" | "Watch" | "Recording") => "server_stream",
         _ => "unary",
     };
     [("grpc_method", name), ("grpc_service", service), ("grpc_type", kind)]
