@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs the trials that are too long for CI, one after another and in at most 60 minutes, and ends with a table. The log
-# of each is in the directory `acceptance` of the target directory. acceptance_trial.sh installs what a trial needs.
+# Runs the trials that are too long for CI, one after another, and ends with a table. Together they have 60 minutes,
+# except etcd's own suites, which have only their own limit. The log of each is in the directory `acceptance` of the
+# target directory. acceptance_trial.sh installs what a trial needs.
 #
 # usage: acceptance.sh TARGET_DIR
 #
@@ -20,13 +21,16 @@ source scripts/debian.sh
 
 all_trials=(
     kubernetes patroni etcd-compare etcd-migration etcd-deployments etcd-live-move etcd-clients etcd-go
-    chaos swarm incidents runbooks mutants-listed alerts
+    chaos swarm incidents runbooks mutants-listed alerts etcd-suites
 )
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
     [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-deployments]=6 [etcd-live-move]=6
     [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=5 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
+    [etcd-suites]=45
 )
+# The time of this trial does not count towards the total.
+trial_apart=etcd-suites
 # After SIGTERM a trial has this long to end its processes and to remove its files.
 stop_seconds_max=15
 total_seconds_max=$((60 * 60 - 2 * stop_seconds_max))
@@ -65,7 +69,7 @@ main() {
         rm -f "$logs/$trial.log"
         if [ -n "$interrupted" ]; then
             record "$trial" "FAILED: not started, the run was interrupted" 0 -
-        elif [ "$SECONDS" -ge "$total_seconds_max" ]; then
+        elif [ "$trial" != "$trial_apart" ] && [ "$SECONDS" -ge "$total_seconds_max" ]; then
             record "$trial" "FAILED: not started, the run has no time left" 0 -
         else
             run "$trial"
@@ -78,7 +82,7 @@ main() {
 run() {
     local trial="$1" log="$logs/$1.log" started="$SECONDS" code=0 result
     local seconds_max=$((minutes_max[$trial] * 60)) limit="its time limit"
-    if [ "$seconds_max" -gt $((total_seconds_max - started)) ]; then
+    if [ "$trial" != "$trial_apart" ] && [ "$seconds_max" -gt $((total_seconds_max - started)) ]; then
         seconds_max=$((total_seconds_max - started))
         limit="the time limit of the run"
     fi
@@ -90,6 +94,7 @@ run() {
     group=$!
     [ -n "$interrupted" ] || wait "$group" || code=$?
     end_group
+    [ "$trial" != "$trial_apart" ] || total_seconds_max=$((total_seconds_max + SECONDS - started))
 
     if [ -n "$interrupted" ]; then
         result="FAILED: interrupted"

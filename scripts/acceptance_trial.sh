@@ -54,7 +54,12 @@ main() {
             ;;
         etcd-go)
             need_namespaces
-            find_go "$target_dir" || skip "needs Go $go_version, or micromamba"
+            need_go
+            ;;
+        etcd-suites)
+            need_namespaces
+            need curl curl
+            need_go
             ;;
         etcd-clients)
             need_namespaces
@@ -140,6 +145,10 @@ need_machines() {
     [ "$(id -u)" = 0 ] || skip "needs root"
     need_namespaces
     need curl curl openssl openssl strace strace
+}
+
+need_go() {
+    find_go "$target_dir" || skip "needs Go $go_version, or micromamba"
 }
 
 need_etcd() {

@@ -14,8 +14,8 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
-      options: --privileged --shm-size 4g
-    timeout-minutes: 150
+      options: --privileged --shm-size 8g
+    timeout-minutes: 195
     strategy:
       fail-fast: false
       matrix:

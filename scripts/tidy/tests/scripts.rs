@@ -81,6 +81,39 @@ fn without_a_terminal_packages_are_installed_unless_that_is_refused() {
     assert!(!installs(&format!("INSTALL_PACKAGES=no {INSTALL}")));
 }
 
+#[test]
+fn etcd_suites_pass_with_enough_passes_and_only_listed_failures() {
+    let passes = |result: &str, passes_min: u32| {
+        let command = format!(
+            r#"echo '--- PASS: TestA (1s)' >e2e/TestA.log; echo '{result}' >e2e/TestB.log
+            judge list . {passes_min} e2e/TestA e2e/TestB e2e/TestListed"#
+        );
+        with_list_of_tests(&command).status.success()
+    };
+    assert!(passes("--- PASS: TestB (1s)", 2));
+    assert!(!passes("--- PASS: TestB (1s)", 3));
+    for result in ["--- FAIL: TestB (1s)", "--- SKIP: TestB (0s)", "--- PASS: TestB/a (1s)", ""] {
+        assert!(!passes(result, 1), "{result}");
+    }
+}
+
+#[test]
+fn etcd_suites_leave_out_what_is_listed_and_notice_a_renamed_test() {
+    let all = r#""$(printf 'e2e/Test%s\n' A Listed Other Outside OutsideToo)""#;
+    let output = with_list_of_tests(&format!("check_list list {all}; applicable list {all}"));
+    assert_eq!(output.stdout, b"e2e/TestA\ne2e/TestListed\ne2e/TestOutsideToo\n");
+    let renamed = all.replace("Outside ", "");
+    assert!(!with_list_of_tests(&format!("check_list list {renamed}")).status.success());
+}
+
+fn with_list_of_tests(command: &str) -> Output {
+    Machine::with(&[]).run(&format!(
+        r#"set -euo pipefail; source scripts/etcd/suites_list.sh; cd "$MACHINE"; mkdir e2e
+        printf '%s why\n' 'fails e2e/TestListed' 'inapplicable e2e/TestOther' 'forbidden e2e/TestOutside' >list
+        {command}"#
+    ))
+}
+
 const INSTALL: &str = r#"bash -c "source scripts/debian.sh; install_packages clang""#;
 
 fn installs(command: &str) -> bool {
