@@ -209,7 +209,7 @@ etcd-migration: server ## Move data from etcd to three nodes and back; compare i
 etcd-live-move: server ## Move a control plane of Kubernetes under load from etcd to three nodes; show the pause
 	@scripts/etcd/live_move.py "$(SERVER)"
 
-etcd-deployments: server ## Start from the flags and certificates of kubeadm, without UDP, and from etcd's variables
+etcd-deployments: server ## Start from the flags and certificates of kubeadm, without UDP, and from etcd's variables; restore snapshots
 	@scripts/etcd/deployments.py "$(SERVER)"
 
 etcd-go: server ## Run the storage tests of Kubernetes and the recipes of etcd's Go client on three nodes

@@ -50,6 +50,7 @@ main() {
             need_namespaces
             need openssl openssl nft nftables
             need_etcd
+            [ "$trial" != etcd-deployments ] || has etcdutl || skip "needs etcdutl, or Go $go_version to build it"
             need_kubernetes
             ;;
         etcd-go)

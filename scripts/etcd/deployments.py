@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
 """Runs a program in the place of etcd in two deployments, with nothing else changed.
 
+Under kubeadm, three members and then one are also restored from a snapshot, with the commands of Kubernetes' manual
+("Operating etcd clusters for Kubernetes").
+
 usage: deployments.py PATH_OF_RAFT_SERVER
 
-kubeadm and the control plane are taken from KUBERNETES_BIN or from PATH, etcdctl and nft from PATH. With etcd as the
-argument, the run is a control.
+kubeadm and the control plane are taken from KUBERNETES_BIN or from PATH, etcdctl, etcdutl and nft from PATH. With
+etcd as the argument, the run is a control.
 """
 
 import http.client
@@ -40,11 +43,16 @@ class KubeadmStore(Store):
                                    "ip link set switch up")])
         for node in self.NODES:
             self.add_machine(node)
-        self.write_manifest(1, {})
-        self.start(1)
-        self.await_nodes()
+        self.found()
         for node in self.NODES[1:]:
             self.join(node)
+
+    def found(self) -> None:
+        """Starts a new cluster of one member."""
+        self.write_manifest(1, {})
+        shutil.rmtree(self.data_directory(1), ignore_errors=True)
+        self.start(1)
+        self.await_nodes()
 
     def add_machine(self, node: int) -> None:
         self.trial.start(f"machine-{node}", ["unshare", "--net", "sleep", "infinity"])
@@ -85,6 +93,45 @@ class KubeadmStore(Store):
     def start(self, node: int) -> None:
         self.trial.start(f"node-{node}", self.on(node, *self.commands[node]))
 
+    def stop_all(self) -> None:
+        for node in self.running():
+            self.trial.kill(f"node-{node}")
+
+    def start_all(self, nodes: list[int]) -> None:
+        for node in nodes:
+            self.start(node)
+        self.await_nodes()
+
+    def data_directory(self, node: int) -> str:
+        return next(it for it in self.commands[node] if it.startswith("--data-dir=")).removeprefix("--data-dir=")
+
+    def save_snapshot(self) -> None:
+        pki = self.ca.parent
+        self.trial.output(self.on(
+            1, "env", "ETCDCTL_API=3", PROGRAMS["etcdctl"], "--endpoints=https://127.0.0.1:2379", f"--cacert={self.ca}",
+            f"--cert={pki}/server.crt", f"--key={pki}/server.key", "snapshot", "save", "snapshot.db"))
+        self.trial.output([PROGRAMS["etcdutl"], "--write-out=table", "snapshot", "status", "snapshot.db"])
+
+    def restore_snapshot(self, in_place: bool) -> None:
+        """Restores and starts the members that run. Their commands stay as they are, except for a new directory."""
+        nodes = self.running()
+        self.stop_all()
+        peers = {node: f"https://10.0.0.{node}:2380" for node in nodes}
+        for node in nodes:
+            old = self.data_directory(node)
+            new = old if in_place else f"{old}-of-{len(nodes)}"
+            if in_place:
+                shutil.rmtree(old)
+            # For several members the manual refers to etcd's, which adds these flags. Without them each is a cluster.
+            membership = [] if len(nodes) == 1 else [
+                "--name", f"cp{node}", "--initial-cluster", ",".join(f"cp{it}={url}" for it, url in peers.items()),
+                "--initial-cluster-token", "etcd-cluster-1", "--initial-advertise-peer-urls", peers[node]]
+            self.trial.output(
+                [PROGRAMS["etcdutl"], "--data-dir", new, "snapshot", "restore", "snapshot.db", *membership])
+            self.commands[node] = [f"--data-dir={new}" if it == f"--data-dir={old}" else it
+                                   for it in self.commands[node]]
+        self.start_all(nodes)
+
     def join(self, node: int) -> None:
         # etcd refuses a change until all members have been connected for five seconds.
         printed = self.trial.until("a new member", 30, lambda: self.etcdctl(
@@ -100,7 +147,7 @@ class KubeadmStore(Store):
 
     def replace(self, node: int) -> None:
         self.trial.kill(f"node-{node}")
-        shutil.rmtree(self.trial.directory / f"cp{node}/data")
+        shutil.rmtree(self.data_directory(node))
         self.trial.until("a removal", 30, lambda: self.etcdctl("member", "remove", self.member_id(node)), interval=0.5)
         self.join(node)
 
@@ -117,7 +164,7 @@ class KubeadmStore(Store):
             "--key", self.key, *arguments]))
 
     def apiserver_flags(self) -> list[str]:
-        return ["--etcd-servers=" + ",".join(f"https://{it}" for it in self.addresses.values()),
+        return ["--etcd-servers=" + ",".join(f"https://{self.addresses[node]}" for node in self.running()),
                 f"--etcd-cafile={self.ca}", f"--etcd-certfile={self.certificate}", f"--etcd-keyfile={self.key}"]
 
     def connect(self, address: str) -> http.client.HTTPConnection:
@@ -153,6 +200,39 @@ def with_kubeadm(trial: Trial, store: KubeadmStore) -> None:
     for collection in collections:
         check_watch(trial, collection)
     check_hashes(trial, store)
+
+    check_restores(trial, store, api)
+    check_hashes(trial, store)
+    api.stop()
+    store.stop_all()
+    store.found()
+    api.start()
+    check_restores(trial, store, api)
+
+
+def check_restores(trial: Trial, store: KubeadmStore, api: ControlPlane) -> None:
+    """The manual knows two ways: into the deleted data directory, and into a new one."""
+    nodes = store.running()
+    for in_place, way in ((True, "same"), (False, "new")):
+        saved, lost, later = (f"{way}-{name}" for name in ("saved", "lost", "later"))
+        api.kubectl("create", "configmap", saved)
+        store.save_snapshot()
+        api.kubectl("delete", "configmap", saved)
+        api.kubectl("create", "configmap", lost)
+        api.stop()
+        store.restore_snapshot(in_place)
+        api.start()
+        api.kubectl("create", "configmap", later)
+        # The next start must not go back to the snapshot again.
+        api.stop()
+        store.stop_all()
+        store.start_all(nodes)
+        api.start()
+        found = api.names("configmaps") & {saved, lost, later}
+        members = store.etcdctl("member", "list").splitlines()
+        trial.check(f"a cluster of {len(nodes)} is restored into the {way} directory",
+                    found == {saved, later} and len(members) == len(nodes),
+                    f"objects: {', '.join(sorted(found))}; members: {len(members)}")
 
 
 def with_variables(trial: Trial, program: Path) -> None:
@@ -196,5 +276,6 @@ if __name__ == "__main__":
     SERVER = server_argument()
     os.environ["PATH"] += os.pathsep + "/usr/sbin"
     PROGRAMS = find_kubernetes("kubeadm") | find_programs(
-        ["etcdctl", "nft", "nsenter"], None, "Debian has them in etcd-client, nftables and util-linux.")
+        ["etcdctl", "etcdutl", "nft", "nsenter"], None,
+        "`make acceptance TRIALS=etcd-deployments` builds or installs them.")
     run(SERVER, steps, KubeadmStore)

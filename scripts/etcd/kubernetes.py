@@ -82,12 +82,16 @@ class ControlPlane:
     """kube-apiserver and kube-controller-manager. There is no kubelet, so pods stay pending."""
 
     def __init__(self, trial, store, programs):
-        self.trial, self.programs = trial, programs
+        self.trial, self.store, self.programs = trial, store, programs
         self.token = secrets.token_hex()
         self.certificate = trial.directory / "apiserver.crt"
         self.local = threading.local()
         self.write_credentials()
         self.tls = ssl.create_default_context(cafile=self.certificate)
+        self.start()
+
+    def start(self):
+        trial, store, programs = self.trial, self.store, self.programs
         trial.start("kube-apiserver", [
             programs["kube-apiserver"],
             f"--etcd-compaction-interval={COMPACTION_INTERVAL}s", *store.apiserver_flags(),
@@ -106,6 +110,10 @@ class ControlPlane:
         trial.start("kube-controller-manager", [
             programs["kube-controller-manager"], "--kubeconfig=kubeconfig", "--secure-port=0",
             "--controllers=deployment,replicaset,serviceaccount,garbagecollector"])
+
+    def stop(self):
+        self.trial.kill("kube-controller-manager")
+        self.trial.kill("kube-apiserver")
 
     def write_credentials(self):
         self.trial.output([
