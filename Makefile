@@ -40,7 +40,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .PHONY: book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-deployments etcd-go etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
+.PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
 .PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
 help:
@@ -214,6 +214,9 @@ etcd-deployments: server ## Start from the flags and certificates of kubeadm, wi
 
 etcd-go: server ## Run the storage tests of Kubernetes and the recipes of etcd's Go client on three nodes
 	@scripts/etcd/go_tests.sh "$(TARGET_DIR)" "$(SERVER)"
+
+etcd-robustness: server ## Run the traffic and the checks of etcd's robustness tests under kills, pauses and partitions; takes TESTS
+	@PARTS=robustness scripts/etcd/go_tests.sh "$(TARGET_DIR)" "$(SERVER)"
 
 etcd-suites: server ## Run etcd's own end-to-end tests with raft-server in etcd's place; takes TESTS and JOBS
 	@scripts/etcd/suites.sh "$(TARGET_DIR)" "$(SERVER)"

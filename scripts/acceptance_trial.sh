@@ -57,6 +57,11 @@ main() {
             need_namespaces
             need_go
             ;;
+        etcd-robustness)
+            need_namespaces
+            need nft nftables
+            need_go
+            ;;
         etcd-suites)
             need_namespaces
             need curl curl

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs tests in Go against three processes of a program that takes etcd's flags: raft-server, or etcd as a control.
 #
-#   PARTS  `recipes` (go/recipes), `storage` (the tests of Kubernetes' storage layer), or both, which is the default
+#   PARTS  `recipes` (go/recipes), `storage` (the tests of Kubernetes' storage layer), or both, which is the default;
+#          or `robustness` (go/robustness), whose partitions do not cut a member of etcd off
 #   TESTS  a pattern for the names of the tests to run
 # shellcheck disable=SC2317  # Functions are called by name.
 set -euo pipefail
@@ -20,6 +21,12 @@ kubernetes_module=k8s.io/apiserver@v0.37.2
 
 build_recipes() {
     go -C scripts/etcd/go test -c -o "$1" ./recipes
+}
+
+build_robustness() {
+    PATH="$PATH:/usr/sbin"
+    require nft nftables
+    go -C scripts/etcd/go test -c -o "$1" ./robustness
 }
 
 # Kubernetes starts an embedded etcd for each test. In a copy of its module, go/cluster takes that place.

@@ -3,6 +3,7 @@ module trials
 go 1.26.0
 
 require (
+	github.com/anishathalye/porcupine v1.1.0
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.etcd.io/etcd/tests/v3 v3.7.4
 	go.uber.org/zap v1.27.1

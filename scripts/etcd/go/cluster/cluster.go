@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	size         = 3
+	// Size is the number of members. They are numbered from 0.
+	Size         = 3
 	waitMax      = time.Minute
 	pollInterval = 20 * time.Millisecond
 	logBytesMax  = 2000
@@ -29,19 +30,19 @@ type Cluster struct {
 	t         testing.TB
 	directory string
 	flags     []string
-	hosts     [size]string
-	processes [size]*exec.Cmd
+	hosts     [Size]string
+	processes [Size]*exec.Cmd
 }
 
 // Start returns when all members serve. Each gets the flags.
 func Start(t testing.TB, flags ...string) *Cluster {
 	c := &Cluster{t: t, directory: t.TempDir(), flags: flags}
 	number := started.Add(1)
-	for member := range size {
+	for member := range Size {
 		c.hosts[member] = fmt.Sprintf("127.%d.%d.%d", 1+number/256, number%256, 1+member)
 	}
 	t.Cleanup(c.end)
-	for member := range size {
+	for member := range Size {
 		c.Launch(member)
 	}
 	c.AwaitAll()
@@ -85,13 +86,30 @@ func (c *Cluster) Launch(member int) {
 
 // AwaitAll returns when each member has served a linearizable read.
 func (c *Cluster) AwaitAll() {
-	for _, url := range c.URLs() {
-		c.until("a read at "+url, func() bool { return call(url+"/v3/kv/range", `{"key":"LQ=="}`, new(any)) })
+	for member := range Size {
+		c.Await(member)
 	}
 }
 
+// Await returns when a member has served a linearizable read.
+func (c *Cluster) Await(member int) {
+	c.until("a read at "+c.hosts[member], func() bool { return c.Serves(member) })
+}
+
+// Serves tells whether a member answers a linearizable read within two seconds.
+func (c *Cluster) Serves(member int) bool {
+	return call(c.URLs()[member]+"/v3/kv/range", `{"key":"LQ=="}`, new(any))
+}
+
 // KillLeader ends the leader with SIGKILL, and returns which member that was.
-func (c *Cluster) KillLeader() (leader int) {
+func (c *Cluster) KillLeader() int {
+	leader := c.Leader()
+	c.Kill(leader)
+	return leader
+}
+
+// Leader waits for a member that says that it leads.
+func (c *Cluster) Leader() (leader int) {
 	c.until("a leader", func() bool {
 		for member, url := range c.URLs() {
 			var status struct {
@@ -107,8 +125,47 @@ func (c *Cluster) KillLeader() (leader int) {
 		}
 		return false
 	})
-	c.kill(leader)
 	return leader
+}
+
+// Kill ends a member with SIGKILL.
+func (c *Cluster) Kill(member int) {
+	if command := c.processes[member]; command != nil {
+		// Both fail only for a process that has ended or was killed.
+		_ = command.Process.Kill()
+		_ = command.Wait()
+		c.processes[member] = nil
+	}
+}
+
+// Signal sends a signal to a member that runs.
+func (c *Cluster) Signal(member int, signal os.Signal) {
+	if err := c.processes[member].Process.Signal(signal); err != nil {
+		c.t.Fatalf("cannot signal %s: %v", c.hosts[member], err)
+	}
+}
+
+// Isolate drops the packets between a member and its peers until the result is called. Clients still reach the member.
+// The program must connect to peers from the address on which it listens, which etcd does not do.
+func (c *Cluster) Isolate(member int) (reconnect func()) {
+	host, all := c.hosts[member], strings.Join(c.hosts[:], ", ")
+	table := "ip isolated_" + strings.ReplaceAll(host, ".", "_")
+	c.nft(fmt.Sprintf(`table %[1]s {
+		chain input {
+			type filter hook input priority 0
+			ip saddr %[2]s ip daddr != %[2]s ip daddr { %[3]s } drop
+			ip daddr %[2]s ip saddr != %[2]s ip saddr { %[3]s } drop
+		}
+	}`, table, host, all))
+	return func() { c.nft("delete table " + table) }
+}
+
+func (c *Cluster) nft(rules string) {
+	command := exec.Command("nft", "--file", "-")
+	command.Stdin = strings.NewReader(rules + "\n")
+	if output, err := command.CombinedOutput(); err != nil {
+		c.t.Fatalf("nft failed: %v: %s", err, output)
+	}
 }
 
 func (c *Cluster) until(what string, isDone func() bool) {
@@ -119,18 +176,9 @@ func (c *Cluster) until(what string, isDone func() bool) {
 	}
 }
 
-func (c *Cluster) kill(member int) {
-	if command := c.processes[member]; command != nil {
-		// Both fail only for a process that has ended or was killed.
-		_ = command.Process.Kill()
-		_ = command.Wait()
-		c.processes[member] = nil
-	}
-}
-
 func (c *Cluster) end() {
-	for member := range size {
-		c.kill(member)
+	for member := range Size {
+		c.Kill(member)
 		if log, _ := os.ReadFile(c.logPath(member)); c.t.Failed() {
 			c.t.Logf("the log of %s ends with:\n%s", c.hosts[member], log[max(0, len(log)-logBytesMax):])
 		}
