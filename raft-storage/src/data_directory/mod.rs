@@ -127,8 +127,11 @@ pub fn wait_until_unlocked(directory: &Path, timeout: Duration) -> bool {
     let (sender, unlocked) = mpsc::channel();
     // The system has no request for a lock with a time limit.
     let waiting = thread::Builder::new().name("wait-for-lock".to_owned()).spawn(move || {
+        let is_unlocked = file.lock().is_ok();
+        // The caller may open the store next.
+        drop(file);
         // The receiver does not wait any more after the time limit.
-        let _ = sender.send(file.lock().is_ok());
+        let _ = sender.send(is_unlocked);
     });
     waiting.is_ok() && unlocked.recv_timeout(timeout).unwrap_or(false)
 }
