@@ -79,7 +79,8 @@ pub use read::range_read::{RangeRead, RangeRest};
 pub use read::reader::KvReader;
 pub use read::work::{Waiting, Work};
 pub use snapshot::{
-    CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary,
+    CapturedSummary, EtcdDatabase, EtcdEntry, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError,
+    ExportedFile, ImportedState, ImportedSummary,
 };
 pub use storage::operation_counts::OperationCounts;
 pub use tables::lease_table::LeaseTable;

@@ -16,7 +16,10 @@ mod version_key;
 mod writer;
 
 pub(crate) use error::RestoreError;
-pub use etcd::{EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary};
+pub use etcd::{
+    EtcdDatabase, EtcdEntry, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError, ExportedFile,
+    ImportedState, ImportedSummary,
+};
 pub(crate) use files::{CheckpointFiles, files_format};
 pub(crate) use format::Header;
 pub use inspect::CapturedSummary;

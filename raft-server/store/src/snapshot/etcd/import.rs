@@ -1,7 +1,6 @@
 //! Reads a snapshot of etcd, and sorts its content into the records of this store.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -11,6 +10,7 @@ use raft_server_protocol::commands::Revision;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use super::bolt::BoltFile;
+use super::database::{EtcdDatabase, invalid, open_locked};
 use super::error::EtcdSnapshotError as Error;
 use super::imported_state::{ImportedState, ImportedSummary, ImportedVersion};
 use super::schema::{self, Position};
@@ -80,21 +80,8 @@ impl EtcdSnapshot {
     /// # Errors
     /// When the file cannot be read, is of another kind, or is damaged.
     pub fn members(path: &Path) -> Result<Vec<(String, Vec<String>)>, Error> {
-        #[derive(serde::Deserialize)]
-        struct Record {
-            #[serde(default)]
-            name: String,
-            #[serde(rename = "peerURLs")]
-            peer_urls: Vec<String>,
-        }
-        let ((file, length), mut members) = (open_locked(path)?, Vec::new());
-        BoltFile::open(file, length)?.for_each(schema::MEMBERS, |key, value| {
-            let record: Record =
-                serde_json::from_slice(value).map_err(|_| invalid(schema::MEMBERS, key))?;
-            members.push((record.name, record.peer_urls));
-            Ok(())
-        })?;
-        Ok(members)
+        let members = EtcdDatabase::open(path)?.members()?;
+        Ok(members.into_iter().map(|member| (member.name, member.peer_urls)).collect())
     }
 
     /// The SHA-256 of the database.
@@ -297,19 +284,6 @@ impl EtcdSnapshot {
     }
 }
 
-/// Returns the file and its length.
-fn open_locked(path: &Path) -> Result<(File, u64), Error> {
-    let file = File::open(path).map_err(Error::Read)?;
-    // etcd locks its database, and reuses pages while it runs.
-    let lock = rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockShared);
-    if lock == Err(rustix::io::Errno::WOULDBLOCK) {
-        let advice = "etcd is using it: stop etcd, or save a snapshot";
-        return Err(Error::Read(std::io::Error::other(advice)));
-    }
-    let length = file.metadata().map_err(Error::Read)?.len();
-    Ok((file, length))
-}
-
 /// Adds the index of changes, and that of the keys of leases. Returns the number of keys.
 fn add_indexes(
     versions: &mut Sorted,
@@ -367,9 +341,4 @@ fn record_of(version: &KeyValue, position: Position) -> Option<Vec<u8>> {
 
 fn decode<M: Message + Default>(bucket: &str, key: &[u8], value: &[u8]) -> Result<M, Error> {
     M::decode(value).map_err(|_| invalid(bucket, key))
-}
-
-fn invalid(bucket: &str, key: &[u8]) -> Error {
-    let key = key[..key.len().min(64)].escape_ascii();
-    Error::damaged(format!("the record \"{key}\" of the bucket `{bucket}` is invalid"))
 }

@@ -4,6 +4,7 @@
 //! directions sort, in temporary files.
 
 mod bolt;
+mod database;
 mod error;
 mod export;
 mod import;
@@ -13,8 +14,11 @@ mod scratch;
 mod sorter;
 #[cfg(test)]
 mod tests;
+mod wal;
 
+pub use database::{EtcdDatabase, EtcdMember};
 pub use error::EtcdSnapshotError;
 pub use export::ExportedFile;
 pub use import::EtcdSnapshot;
 pub use imported_state::{ImportedState, ImportedSummary};
+pub use wal::{EtcdEntry, EtcdLog};

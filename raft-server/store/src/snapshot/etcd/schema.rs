@@ -31,6 +31,8 @@ pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 /// It sorts after those of the compactions.
 pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
+/// In `meta`: the index of the last entry of etcd's log that the database contains.
+pub(super) const APPLIED: &[u8] = b"consistent_index";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";
 pub(super) const AUTH_REVISION: &[u8] = b"authRevision";
 

@@ -1,0 +1,111 @@
+//! What a database of etcd says about itself, without converting it.
+
+use std::fs::File;
+use std::path::Path;
+
+use ring::digest::{Context, SHA256};
+
+use super::bolt::BoltFile;
+use super::error::EtcdSnapshotError as Error;
+use super::schema;
+
+/// A member, as etcd stores it in its database and in its log.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Deserialize)]
+pub struct EtcdMember {
+    /// Its id in etcd.
+    #[serde(default)]
+    pub id: u64,
+    /// Empty until it has started.
+    #[serde(default)]
+    pub name: String,
+    /// Where the other members dial it.
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Vec<String>,
+}
+
+/// The database of a stopped member, or a snapshot. etcd cannot open it meanwhile.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct EtcdDatabase(BoltFile);
+
+impl EtcdDatabase {
+    /// Reads its meta pages.
+    ///
+    /// # Errors
+    /// When the file cannot be read, is in use, is of another kind, or is damaged.
+    pub fn open(path: &Path) -> Result<Self, Error> {
+        let (file, length) = open_locked(path)?;
+        BoltFile::open(file, length).map(Self)
+    }
+
+    /// Its members, with the learners.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn members(&self) -> Result<Vec<EtcdMember>, Error> {
+        let mut members = Vec::new();
+        self.0.for_each(schema::MEMBERS, |key, value| {
+            members.push(serde_json::from_slice(value).map_err(|_| invalid(schema::MEMBERS, key))?);
+            Ok(())
+        })?;
+        Ok(members)
+    }
+
+    /// The index of the last entry of etcd's log that it contains; zero if it states none.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn applied(&self) -> Result<u64, Error> {
+        let mut index = 0;
+        self.0.for_each(schema::META, |key, value| {
+            if key == schema::APPLIED {
+                let bytes = value.try_into().map_err(|_| invalid(schema::META, key))?;
+                index = u64::from_be_bytes(bytes);
+            }
+            Ok(())
+        })?;
+        Ok(index)
+    }
+
+    /// A hash of the records that an import reads. Two restores of one snapshot agree in it, although their pages may
+    /// be in another order. Data directories record it, and peers compare it, so it is the same in every release.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn content_hash(&self) -> Result<u64, Error> {
+        use schema::{AUTH, KEYS, LEASES, META, ROLES, USERS};
+        let mut context = Context::new(&SHA256);
+        for bucket in [KEYS, META, LEASES, AUTH, USERS, ROLES] {
+            self.0.for_each(bucket, |key, value| {
+                if bucket != META || schema::COMPACTIONS.contains(&key) {
+                    for part in [bucket.as_bytes(), key, value] {
+                        context.update(&(part.len() as u64).to_be_bytes());
+                        context.update(part);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        let digest = context.finish();
+        Ok(u64::from_be_bytes(std::array::from_fn(|place| digest.as_ref()[place])))
+    }
+}
+
+/// Returns the file and its length.
+pub(super) fn open_locked(path: &Path) -> Result<(File, u64), Error> {
+    let file = File::open(path).map_err(Error::Read)?;
+    // etcd locks its database, and reuses pages while it runs.
+    let lock = rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockShared);
+    if lock == Err(rustix::io::Errno::WOULDBLOCK) {
+        let advice = "etcd is using it: stop etcd, or save a snapshot";
+        return Err(Error::Read(std::io::Error::other(advice)));
+    }
+    let length = file.metadata().map_err(Error::Read)?.len();
+    Ok((file, length))
+}
+
+pub(super) fn invalid(bucket: &str, key: &[u8]) -> Error {
+    let key = key[..key.len().min(64)].escape_ascii();
+    Error::damaged(format!("the record \"{key}\" of the bucket `{bucket}` is invalid"))
+}
