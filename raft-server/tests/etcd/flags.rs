@@ -39,7 +39,7 @@ impl Members {
         self.directory.path().join(name)
     }
 
-    fn peer_url(&self, member: usize) -> String {
+    pub(super) fn peer_url(&self, member: usize) -> String {
         format!("http://{}", self.ports.udp().nth(member).unwrap())
     }
 
@@ -94,7 +94,7 @@ impl Members {
     }
 
     /// Adds a member, and starts it with what `etcdctl member add` prints. Returns its id.
-    fn join(&mut self, member: usize, at: usize, is_learner: bool) -> Value {
+    pub(super) fn join(&mut self, member: usize, at: usize, is_learner: bool) -> Value {
         let request = json!({ "peerURLs": [self.peer_url(member)], "isLearner": is_learner });
         let added = self.ok(at, "", "cluster/member/add", &request);
         let item = |it: &Value| {
@@ -115,7 +115,7 @@ impl Members {
     }
 
     /// The log of a member that refuses to start.
-    fn refusal(&mut self, member: usize) -> String {
+    pub(super) fn refusal(&mut self, member: usize) -> String {
         let code = ended(self.running.get_mut(&member).unwrap()).code();
         assert_eq!(code, Some(78), "{}", self.log(member));
         self.log(member)
@@ -143,18 +143,18 @@ impl Members {
         until_blocking(succeeded, || format!("{path}: {}: {}", call().1, self.log(member))).1
     }
 
-    fn put(&self, member: usize, value: &str) {
+    pub(super) fn put(&self, member: usize, value: &str) {
         self.ok(member, "", "kv/put", &json!({ "key": bytes("a"), "value": bytes(value) }));
     }
 
     #[track_caller]
-    fn assert_value(&self, member: usize, token: &str, value: &str) {
+    pub(super) fn assert_value(&self, member: usize, token: &str, value: &str) {
         let found = self.ok(member, token, "kv/range", &json!({ "key": bytes("a") }));
         assert_eq!(found["kvs"][0]["value"], bytes(value));
     }
 
     /// Waits until each of these voters lists all of them. The leader learns first that a change is committed.
-    fn until_voters(&self, voters: &[usize]) {
+    pub(super) fn until_voters(&self, voters: &[usize]) {
         voters.iter().for_each(|&at| self.until_listed(at, voters));
     }
 
@@ -342,7 +342,7 @@ fn wiped_member_that_begins_alone_yields_to_its_cluster_until_it_is_confirmed() 
 }
 
 #[test]
-fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_start() {
+fn directory_of_etcd_without_a_log_is_refused_with_the_command_after_which_the_same_flags_start() {
     let source = Nodes::started(1);
     source.put(1, "a", "1");
     let (database, mut members) = (save(&source, ""), Members::new(1));
@@ -358,8 +358,4 @@ fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_star
     members.start(0, "--data-dir it's");
     members.assert_value(0, "", "1");
     assert_eq!(fs::read(of_etcd.join("snap/db")).unwrap(), database);
-
-    fs::write(of_etcd.join("wal/0.wal"), "").unwrap();
-    members.start(0, "--data-dir it's");
-    assert!(members.refusal(0).contains("after its data was imported"));
 }

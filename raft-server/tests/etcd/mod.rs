@@ -7,6 +7,7 @@ mod bursts;
 mod certificates;
 mod connection;
 mod corruption;
+mod directories;
 pub(crate) mod flags;
 mod following;
 mod grpc;

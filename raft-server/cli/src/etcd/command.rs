@@ -5,17 +5,17 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use raft_server_daemon::config::{self, Settings, Warning};
+use raft_server_daemon::config::{self, Config, Settings, Warning};
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::process::exit::{Cause, Exit, Failure};
 use raft_server_daemon::process::supervisor::Readiness;
-use raft_server_daemon::server::open_failure;
 use raft_server_daemon::terminal::stderr::note;
 
+use super::directory::{Directory, DirectoryFlags};
 use super::given::Given;
-use super::place::Place;
+use super::place::{Initial, Place};
 use super::translate::{Translated, translate};
-use super::{etcd_data, joining, reference, removal, yaml};
+use super::{joining, reference, removal, yaml};
 use crate::output::print_text;
 use crate::{serve, variables};
 
@@ -38,8 +38,10 @@ pub(crate) fn run(args: EtcdArgs) -> Result<ExitCode, Failure> {
     if given.is_on("version") {
         return print_text(&reference::version()).map(|()| ExitCode::SUCCESS);
     }
-    let translated = with_other_sources(given).and_then(translate).map_err(invalid)?;
-    let Err(failure) = serve(&translated) else { return Ok(ExitCode::SUCCESS) };
+    let mut given = with_other_sources(given).map_err(invalid)?;
+    let directory_flags = DirectoryFlags::take(&mut given);
+    let translated = translate(given).map_err(invalid)?;
+    let Err(failure) = serve(&translated, &directory_flags) else { return Ok(ExitCode::SUCCESS) };
     let code = failure.report(&[]);
     let origins = translated.settings.origins_in(&failure.to_string());
     if !origins.is_empty() {
@@ -71,9 +73,32 @@ fn with_other_sources(mut given: Given) -> Result<Given, String> {
     Ok(of_file)
 }
 
-fn serve(translated: &Translated) -> Result<(), Failure> {
+fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure> {
     let settings = translated.settings.settings().map_err(invalid)?.or(of_native_variables()?);
-    let (initial, place) = (&translated.initial, place(translated, &settings)?);
+    let (initial, mut notes) = (&translated.initial, translated.notes.clone());
+    let configure = |place| configure(place, initial, &settings, flags);
+    let mut directory = Directory { path: &translated.data_dir, initial, flags, notes: &mut notes };
+    let record = joining::while_starting(|| directory.prepare(|place| Ok(configure(place)?.0)));
+    let place = record.and_then(|record| place(record, initial, &settings));
+    let (config, warnings) = place.and_then(configure).inspect_err(|_| {
+        // The log has not begun, and the next start would not say where the earlier data is.
+        notes.iter().skip(translated.notes.len()).for_each(note);
+    })?;
+    if let Some(auto_tls) = &translated.auto_tls {
+        auto_tls.provide()?;
+    }
+    // After `etcdctl member update` neither the flag nor the data directory says where the member is.
+    let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
+    let warnings = warnings.map(ToString::to_string);
+    serve::run_node(config, Readiness::Serving, notes.into_iter().chain(warnings), removal::wait)
+}
+
+fn configure(
+    place: Place,
+    initial: &Initial,
+    settings: &Settings,
+    flags: &DirectoryFlags,
+) -> Result<(Config, Vec<Warning>), Failure> {
     // A member that has joined, or was imported, has flags with a token that its cluster may never have had.
     let has_token =
         initial.listed().is_ok_and(|it| Place::first(&it, &initial.token).cluster == place.cluster);
@@ -82,31 +107,22 @@ fn serve(translated: &Translated) -> Result<(), Failure> {
         cluster_token: has_token.then(|| initial.token.clone()),
         ..Settings::default()
     };
-    let settings = place.settings().or(settings).or(defaults);
-    let (config, warnings) =
+    let settings = place.settings().or(settings.clone()).or(defaults);
+    let (mut config, warnings) =
         config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
-    if let Some(auto_tls) = &translated.auto_tls {
-        auto_tls.provide()?;
-    }
-    // After `etcdctl member update` neither the flag nor the data directory says where the member is.
-    let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
-    let warnings = warnings.map(ToString::to_string);
-    serve::run_node(
-        config,
-        Readiness::Serving,
-        translated.notes.iter().cloned().chain(warnings),
-        removal::wait,
-    )
+    (config.creates_member, config.is_forced) = (true, flags.is_forced);
+    Ok((config, warnings))
 }
 
 /// A data directory that has a node decides, whatever the initial flags say.
-fn place(translated: &Translated, settings: &Settings) -> Result<Place, Failure> {
-    let Translated { data_dir, initial, .. } = translated;
-    if let Some(record) = NodeRecord::read(data_dir).map_err(|error| open_failure(&error.into()))? {
-        etcd_data::check_unused_since_import(data_dir).map_err(invalid)?;
+fn place(
+    record: Option<NodeRecord>,
+    initial: &Initial,
+    settings: &Settings,
+) -> Result<Place, Failure> {
+    if let Some(record) = record {
         return Ok(Place::recorded(record, initial));
     }
-    etcd_data::check_absent(data_dir, initial).map_err(invalid)?;
     let listed = initial.listed().map_err(invalid)?;
     if initial.is_new {
         joining::begin(&listed, &initial.token, settings)

@@ -54,6 +54,16 @@ pub(super) fn join(listed: &Listed, settings: &Settings) -> Result<Place, Failur
     })?
 }
 
+/// Does work that blocks, and meanwhile extends systemd's time limit for the start.
+pub(super) fn while_starting<T>(work: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        let (_working, ended) = tokio::sync::oneshot::channel::<()>();
+        // Without that thread, only the time limit is not extended.
+        let _ = std::thread::Builder::new().spawn_scoped(scope, move || wait_for(ended));
+        work()
+    })
+}
+
 fn others(listed: &Listed) -> Vec<String> {
     listed.others.iter().flatten().map(Url::address).collect()
 }

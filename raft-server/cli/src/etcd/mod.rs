@@ -2,6 +2,7 @@
 
 mod auto_tls;
 mod command;
+mod directory;
 mod etcd_data;
 mod flag;
 mod given;

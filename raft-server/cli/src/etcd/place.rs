@@ -142,7 +142,7 @@ pub(super) const fn member(id: u64, peer: String) -> Member {
 }
 
 /// The one address at which a member with these URLs is dialled.
-fn address_of(urls: &[Url]) -> String {
+pub(super) fn address_of(urls: &[Url]) -> String {
     urls.iter().min_by_key(|url| (url.is_loopback(), *url)).map(Url::address).unwrap_or_default()
 }
 

@@ -346,7 +346,6 @@ mod tests {
             &format!("{PEER_TLS} --peer-trusted-ca-file=ca --peer-client-cert-file=other"),
             "--listen-peer-urls=https://10.0.0.1:2,http://10.0.0.2:2",
             "--listen-metrics-urls=https://10.0.0.1:3",
-            "--force-new-cluster",
             "--host-whitelist=a",
             "--bcrypt-cost=12",
             &format!(
@@ -363,8 +362,7 @@ mod tests {
             assert!(error.contains("--peer-trusted-ca-file"), "{error}");
         }
         assert_settings(PEER_TLS, "tls_ca = 'pc'\npeer_identity = 'address'");
-        let harmless =
-            "--force-new-cluster=false --host-whitelist=* --proxy=off --snapshot-count=1";
+        let harmless = "--host-whitelist=* --proxy=off --snapshot-count=1";
         let notes = translated(harmless).unwrap().notes;
         assert!(matches!(&notes[..], [note] if note.starts_with("--snapshot-count has no effect")));
     }
@@ -437,7 +435,8 @@ mod tests {
     #[test]
     fn every_row_of_the_table_is_implemented() {
         let reference = raft_server_daemon::config::reference();
-        let of_command = ["config-file", "version", "feature-gates"];
+        let of_command =
+            ["config-file", "version", "feature-gates", "force-new-cluster", "wal-dir"];
         for flag in table::all().filter(|flag| !of_command.contains(&flag.name)) {
             let mut given = Given::default();
             given.set(flag, if flag.kind == Kind::Time { "1s" } else { "1" }).unwrap();

@@ -17,7 +17,7 @@ use raft_storage::FileSnapshotStore;
 
 /// A data directory whose log is open: no node runs on it meanwhile.
 pub(super) struct Inspected {
-    record: NodeRecord,
+    pub(super) record: NodeRecord,
     pub(super) log: StoppedLog,
 }
 

@@ -30,6 +30,12 @@ pub struct Config {
     pub(crate) log_store: LogStoreKind,
     /// Whether an empty data directory becomes that of a member of a new cluster.
     pub bootstrap: bool,
+    /// Whether a new node creates the directory `member`, as with etcd's flags.
+    #[doc(hidden)]
+    pub creates_member: bool,
+    /// Whether a new node records that it has had etcd's `--force-new-cluster`.
+    #[doc(hidden)]
+    pub is_forced: bool,
     /// Whether the node begins no history.
     pub(crate) allows_rollback: bool,
     /// Names the installation.

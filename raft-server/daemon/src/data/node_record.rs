@@ -10,6 +10,7 @@ use raft_core::ports::BootstrapFingerprint;
 use raft_core::{Identity, LogId, LogIndex, MemberInfo, Membership, NodeId, Term};
 use raft_storage::data_directory::{DirectoryError, IdentityFile, IdentityRecord, Stage};
 
+use super::member_directory::MemberDirectory;
 use crate::config::Member;
 
 /// The first word of the file.
@@ -30,6 +31,12 @@ const ORIGIN: &str = "origin";
 const YIELDED: &str = "yielded";
 /// The fact with the addresses of the members.
 const ADDRESSES: &str = "addresses";
+/// The fact with the content of etcd's directory `member`.
+const MEMBER: &str = "member_directory";
+/// The fact that the last start had `--force-new-cluster`.
+const FORCED: &str = "forced";
+/// The numbers of revisions that the manual tells an import to skip.
+const USUAL_SKIPS: [u64; 2] = [0, 1_000_000_000];
 /// Held while a running node changes its record.
 static UPDATE: Mutex<()> = Mutex::new(());
 
@@ -62,6 +69,10 @@ pub struct NodeRecord {
     /// The addresses that these members have in the membership, as far as the configuration has had them. Empty
     /// if release 0.1.0 wrote the record.
     pub addresses: Vec<Member>,
+    /// What the directory `member` held when this node began, or at its first start with etcd's flags. `None` until then.
+    pub member: Option<MemberDirectory>,
+    /// Whether the last start with etcd's flags had `--force-new-cluster`. That flag has no effect while this holds.
+    pub is_forced: bool,
 }
 
 impl NodeRecord {
@@ -106,6 +117,8 @@ impl NodeRecord {
             self.yielded.map(|history| (YIELDED, format!("{history:016x}"))),
             Some(("members", members.join(" "))),
             (!addresses.is_empty()).then(|| (ADDRESSES, addresses.join(" "))),
+            self.member.map(|member| (MEMBER, member.to_string())),
+            self.is_forced.then(|| (FORCED, "yes".to_owned())),
         ];
         let facts = facts.into_iter().flatten();
         file(data_dir).write_record(&IdentityRecord {
@@ -119,6 +132,19 @@ impl NodeRecord {
     #[must_use]
     pub fn is_bootstrapping(&self) -> bool {
         self.stage == Stage::Creating && self.bootstrap.is_some()
+    }
+
+    /// Whether its first start has created the stores.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.stage == Stage::Ready
+    }
+
+    /// Whether the node is known to have imported the file with this hash.
+    #[must_use]
+    pub fn is_import_of(&self, hash: &[u8]) -> bool {
+        let fingerprint = |skipped| Some(imported_fingerprint(&self.addresses, skipped, hash));
+        USUAL_SKIPS.map(fingerprint).contains(&self.bootstrap)
     }
 
     /// What the peers compare: nodes that were bootstrapped with different memberships, or of which
@@ -144,6 +170,7 @@ impl NodeRecord {
             None => None,
             Some(last) => Some(log_id(last).ok_or_else(|| wrong(RECOVERED_AT, last))?),
         };
+        let member = |text| MemberDirectory::parse(text).ok_or_else(|| wrong(MEMBER, text));
         let (epoch, members) = (fact("epoch")?, fact("members")?);
         let addresses = record.fact(ADDRESSES).unwrap_or_default();
         let ids = members.split_whitespace().map(|id| id.parse().map(NodeId));
@@ -157,6 +184,8 @@ impl NodeRecord {
             yielded: record.fact(YIELDED).map(|hex| number(YIELDED, hex)).transpose()?,
             members: ids.collect::<Result<_, _>>().map_err(|_| wrong("members", members))?,
             addresses: addresses.split_whitespace().filter_map(|it| it.parse().ok()).collect(),
+            member: record.fact(MEMBER).map(member).transpose()?,
+            is_forced: record.fact(FORCED).is_some(),
         })
     }
 }
@@ -230,6 +259,8 @@ mod tests {
             yielded: None,
             members: [1, 2, 3].map(NodeId).into(),
             addresses: Vec::new(),
+            member: None,
+            is_forced: false,
         }
     }
 
@@ -246,6 +277,8 @@ mod tests {
             origin: Some(0xcd),
             yielded: Some(0xef),
             addresses,
+            member: Some(MemberDirectory { mark: Some(1), database: None, log: Some(2) }),
+            is_forced: true,
             ..record()
         };
         for record in [record(), recovered] {

@@ -13,6 +13,7 @@ use raft_storage::data_directory;
 use super::failure::open_failure;
 use super::restore::{Beginning, check_empty, check_space, create, write};
 use crate::config::Config;
+use crate::data::member_directory::ETCD_DATABASE;
 use crate::data::node_record::imported_fingerprint;
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::progress::{Progress, Reached};
@@ -25,10 +26,31 @@ const SCRATCH_DIRECTORY: &str = "sorting";
 /// snapshot contains. `is_followed`: the cluster goes on to follow the one that saved it.
 ///
 /// # Errors
-/// When the data directory holds anything, the snapshot is damaged, or the disk fails.
+/// When the data directory holds a node, the snapshot is damaged, or the disk fails.
 pub fn import(
     config: &Config,
     file: &Path,
+    skipped_revisions: u64,
+    chosen_floor: Option<Term>,
+    is_followed: bool,
+) -> Result<ImportedSummary, Failure> {
+    import_as(config, file, None, skipped_revisions, chosen_floor, is_followed)
+}
+
+/// Imports the database in `member` of the data directory, with its revisions. Each member has a file of its own, so
+/// they compare the hash of the content.
+///
+/// # Errors
+/// As [`import`].
+pub fn import_member(config: &Config, content_hash: u64) -> Result<ImportedSummary, Failure> {
+    import_as(config, &config.data_dir.join(ETCD_DATABASE), Some(content_hash), 0, None, false)
+}
+
+/// Without a `content_hash`, the members compare the hash of the file.
+fn import_as(
+    config: &Config,
+    file: &Path,
+    content_hash: Option<u64>,
     skipped_revisions: u64,
     chosen_floor: Option<Term>,
     is_followed: bool,
@@ -49,7 +71,7 @@ pub fn import(
     };
     let snapshot =
         EtcdSnapshot::open(file, shown("verifying")).map_err(failed)?.followed(is_followed);
-    if !snapshot.is_verified() {
+    if !snapshot.is_verified() && content_hash.is_none() {
         note(format_args!("{} has no hash: only its structure is checked", file.display()));
     }
     create(&config.data_dir, |draft| {
@@ -67,7 +89,9 @@ pub fn import(
             let users = snapshot.users().map_err(failed)?.users;
             let has_locked = users.iter().any(|user| user.password_hash == LOCKED);
             let locked: &[u8] = if has_locked { b"locked" } else { b"" };
-            let source = [&snapshot.hash()[..], mark, locked].concat();
+            let hash = content_hash
+                .map_or_else(|| snapshot.hash().to_vec(), |it| it.to_be_bytes().to_vec());
+            let source = [&hash[..], mark, locked].concat();
             let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &source);
             let (last, origin) = (summary.applied, Origin::of(&fingerprint.to_be_bytes()));
             let beginning = Beginning {

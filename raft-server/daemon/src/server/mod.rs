@@ -20,12 +20,13 @@ mod run;
 mod snapshots;
 mod start;
 pub mod start_conditions;
+pub mod superseded;
 mod tcp_fallback;
 
 pub use environment::{AdjustPort, Connect, Data, Environment};
 pub use etcd_port::{check as check_etcd_files, check_certificate as check_etcd_certificate};
 pub use failure::{open_failure, store_failure};
-pub use import::import;
+pub use import::{import, import_member};
 pub use joining::ask_for_members;
 pub use member_list::{MembersOf, difference};
 pub use open::{

@@ -15,6 +15,7 @@ use super::member_list::{MembersOf, difference};
 use super::moved_members;
 use super::recovered_log::RecoveredLog;
 use crate::config::Config;
+use crate::data::member_directory::{ETCD_DATABASE, MemberDirectory, write_mark};
 use crate::data::node_record::{NodeRecord, fingerprint_of, first_membership, is_restoring};
 use crate::data::{node_log, ownership, permissions};
 use crate::process::exit::{Exit, Failure};
@@ -96,6 +97,7 @@ impl Opened {
                 if record.bootstrap.is_some() {
                     log.bootstrap(first_membership(&config.members)).map_err(unreadable)?;
                 }
+                record.member = create_member(config)?;
                 record.stage = Stage::Ready;
                 write(&record, &config.data_dir)?;
             }
@@ -216,7 +218,19 @@ pub(super) fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord 
         yielded: None,
         members: config.member_ids(),
         addresses: config.members.clone(),
+        member: None,
+        is_forced: config.is_forced,
     }
+}
+
+/// Creates the directory whose deletion resets the node. The record exists by then, so a mark never lacks its node.
+fn create_member(config: &Config) -> Result<Option<MemberDirectory>, Failure> {
+    if !config.creates_member || config.data_dir.join(ETCD_DATABASE).exists() {
+        return Ok(None);
+    }
+    let mark = fastrand::u64(..);
+    write_mark(&config.data_dir, mark)?;
+    Ok(Some(MemberDirectory { mark: Some(mark), ..MemberDirectory::default() }))
 }
 
 /// A creation that was interrupted is completed with the configuration that it began with.

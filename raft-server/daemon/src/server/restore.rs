@@ -15,21 +15,17 @@ use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
 use raft_storage::open_snapshot_file;
 
 use super::failure::{open_failure, store_failure};
-use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, new_record};
-use super::recordings::RECORDING_DIRECTORY;
+use super::open::{LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, new_record};
 use crate::config::Config;
+use crate::data::member_directory::MemberDirectory;
 use crate::data::node_record::{
     DRAFT_DIRECTORY, IDENTITY_FILE, first_membership, is_restoring, restored_fingerprint,
 };
-use crate::data::ownership::{KeptOwner, LOST_AND_FOUND};
+use crate::data::ownership::KeptOwner;
 use crate::data::{node_log, ownership};
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::progress::ShownSource;
 use crate::terminal::stderr::note;
-
-/// What etcd has in its data directory. It stays beside the new data: until that is complete, it is what keeps
-/// a node from starting with an empty store.
-const ETCD_DIRECTORIES: [&str; 2] = ["member", "fixtures"];
 
 /// Whether the new cluster may have the id of the saved one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,7 +41,7 @@ pub enum ClusterIdRule {
 /// `skipped_revisions` further ones, and its terms above a [floor](term_floor). Returns what the snapshot contains.
 ///
 /// # Errors
-/// When the data directory holds anything, the snapshot is damaged, or the disk fails.
+/// When the data directory holds a node, the snapshot is damaged, or the disk fails.
 pub fn restore(
     config: &Config,
     file: &Path,
@@ -137,6 +133,8 @@ pub(super) fn write(
         *beginning;
     let mut record = new_record(config, Some(fingerprint));
     record.stage = Stage::Ready;
+    // An etcd that still runs there has locked it. Then the first start records it.
+    record.member = MemberDirectory::read(&config.data_dir).ok();
     let identity = record.identity;
     data_directory::create(directory).map_err(|error| open_failure(&error.into()))?;
     let mut log = node_log::open(&directory.join(LOG_DIRECTORY), identity, config.log_store)
@@ -168,7 +166,7 @@ pub fn term_floor(known: Term, chosen: Option<Term>) -> Term {
 
 /// Locks the data directory against a first start and other restores, and clears it. Either may have filled it
 /// while the snapshot was verified.
-fn claim(data_dir: &Path) -> Result<DirectoryLock, Failure> {
+pub(super) fn claim(data_dir: &Path) -> Result<DirectoryLock, Failure> {
     let lock = data_directory::create(data_dir)
         .and_then(|()| DirectoryLock::acquire(data_dir))
         .map_err(|error| open_failure(&error.into()))?;
@@ -177,7 +175,7 @@ fn claim(data_dir: &Path) -> Result<DirectoryLock, Failure> {
     Ok(lock)
 }
 
-/// The root of a volume holds files of its file system, and an interrupted restore has left a part.
+/// Refuses a directory with files of a node, unless an interrupted restore has left them. Other files stay as they are.
 pub(super) fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     let entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
@@ -185,14 +183,12 @@ pub(super) fn check_empty(data_dir: &Path) -> Result<(), Failure> {
         Err(error) => return Err(Failure::new(Exit::Storage, failed("reading", data_dir, &error))),
     };
     let is_interrupted = is_restoring(data_dir);
-    let is_known = |name: &str| {
-        [LOST_AND_FOUND, LOCK_FILE, RECORDING_DIRECTORY].contains(&name)
-            || ETCD_DIRECTORIES.contains(&name)
-            || name.starts_with('.')
-            || is_interrupted && [DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)
+    let is_of_node = |name: &str| {
+        [IDENTITY_FILE, SNAPSHOT_DIRECTORY].contains(&name)
+            || !is_interrupted && [LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)
     };
     let mut names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let Some(found) = names.find(|name| !is_known(name)) else { return Ok(()) };
+    let Some(found) = names.find(|name| is_of_node(name)) else { return Ok(()) };
     let message = format!(
         "{} is not empty: it holds {found}; restore into a new data directory, and keep the old one until the \
          new cluster works",

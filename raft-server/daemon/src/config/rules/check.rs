@@ -52,7 +52,10 @@ pub(in crate::config) fn check(
         "the directory for the log and the key-value store",
     );
     let storage_reserve_bytes = reserve_bytes(settings.storage_reserve_bytes, &data_dir);
+    let rate = settings.snapshot_bytes_per_second;
     let config = Config {
+        creates_member: false,
+        is_forced: false,
         cluster,
         node,
         data_dir,
@@ -74,9 +77,7 @@ pub(in crate::config) fn check(
         raft,
         queues: queues(settings.batch_delay, &mut findings),
         storage_reserve_bytes,
-        snapshot_bytes_per_second_max: settings
-            .snapshot_bytes_per_second
-            .map_or(defaults::SNAPSHOT_BYTES_PER_SECOND, |size| size.0),
+        snapshot_bytes_per_second_max: rate.map_or(defaults::SNAPSHOT_BYTES_PER_SECOND, |it| it.0),
         recording_bytes,
         recording_directory_bytes,
         clients,
@@ -86,11 +87,10 @@ pub(in crate::config) fn check(
         runtime_threads: threads(settings.runtime_threads, &mut findings),
         shutdown_grace: settings.shutdown_grace.map_or(defaults::SHUTDOWN_GRACE, |span| span.0),
     };
-    if findings.problems.is_empty() {
-        Ok((config, findings.warnings))
-    } else {
-        Err(findings.problems)
+    if !findings.problems.is_empty() {
+        return Err(findings.problems);
     }
+    Ok((config, findings.warnings))
 }
 
 /// By default the reserve fits the volume of the data directory.

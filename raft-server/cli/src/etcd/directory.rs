@@ -1,0 +1,293 @@
+//! Brings the data directory into the state that etcd's operators expect: after a restore, after `member` was replaced or
+//! deleted, and with `--force-new-cluster`. Only the content of files decides. Each step may be interrupted and repeated.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_server_daemon::config::Config;
+use raft_server_daemon::data::member_directory::{ETCD_LOG, MemberDirectory, write_mark};
+use raft_server_daemon::data::node_record::NodeRecord;
+use raft_server_daemon::data::ownership::KeptOwner;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::superseded::{self, StoppedNode};
+use raft_server_daemon::server::{import_member, open_failure, wait_until_closed};
+
+use super::etcd_data::{EtcdData, Imported};
+use super::given::Given;
+use super::place::{Initial, Place, address_of};
+use crate::recover::continue_alone;
+
+/// The time limit for the stores to close, before the node opens them.
+const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
+const CHOICE: &str = "To continue with the node's data, move `member` out of that directory. To continue with the data \
+                      in `member`, move IDENTITY, log, store and snapshots out of it, on every member";
+
+/// The flags that concern only the data directory.
+#[derive(Debug)]
+pub(super) struct DirectoryFlags {
+    pub(super) is_forced: bool,
+    wal_dir: Option<PathBuf>,
+}
+
+impl DirectoryFlags {
+    /// Takes them from the given ones.
+    pub(super) fn take(given: &mut Given) -> Self {
+        let wal_dir = given.text("wal-dir").map(PathBuf::from);
+        Self { is_forced: given.is_on("force-new-cluster"), wal_dir }
+    }
+}
+
+/// A data directory before the start of its node.
+#[derive(Debug)]
+pub(super) struct Directory<'a> {
+    pub(super) path: &'a Path,
+    pub(super) initial: &'a Initial,
+    pub(super) flags: &'a DirectoryFlags,
+    /// What is to be logged.
+    pub(super) notes: &'a mut Vec<String>,
+}
+
+/// What has happened to `member` since a node recorded it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Change {
+    /// Nothing that concerns the node.
+    Harmless,
+    /// etcd's data in it is different. etcd may have run there by mistake.
+    Written,
+    /// It was replaced, or deleted after the node had created it.
+    Superseded,
+}
+
+impl Directory<'_> {
+    /// Returns the record of the node that is to start; `None` if the directory counts as empty.
+    pub(super) fn prepare(
+        &mut self,
+        configure: impl FnOnce(Place) -> Result<Config, Failure>,
+    ) -> Result<Option<NodeRecord>, Failure> {
+        // Dropped after the stores are closed.
+        let _kept = KeptOwner::of(self.path);
+        let record = self.record()?;
+        match (MemberDirectory::read(self.path), &record) {
+            (Ok(found), Some(record)) if self.keeps(record, &found)? => {}
+            (Ok(found), _) => self.replace(record.as_ref(), &found, configure)?,
+            // The copy for a rollback is no reason for an upgrade to fail.
+            (Err(error), Some(record)) if record.member.is_none() => {
+                self.notes.push(format!("`member` is ignored: {error}"));
+            }
+            (Err(error), _) => return Err(error),
+        }
+        let Some(record) = self.record()? else { return Ok(None) };
+        superseded::reunite(self.path, &record)?;
+        self.force(&record)?;
+        self.record()
+    }
+
+    /// Whether the node goes on with its data. If so, its record states `member` afterwards.
+    fn keeps(&mut self, record: &NodeRecord, found: &MemberDirectory) -> Result<bool, Failure> {
+        let change = match record.member {
+            Some(recorded) if found.database.is_none() || recorded.is_still(found) => {
+                change(&recorded, found)
+            }
+            None if found.database.is_none() => {
+                return self.remember(record, *found).map(|()| true);
+            }
+            Some(_) | None => self.change_of_data(record, found)?,
+        };
+        match change {
+            Change::Superseded => Ok(false),
+            Change::Written => Err(refusal(format!(
+                "{} has a node, and etcd's data in `member` was written or replaced after that node began. {CHOICE}",
+                self.path.display()
+            ))),
+            // The record still knows the copy for a rollback, in case that is put back.
+            Change::Harmless if found.database.is_none() => Ok(true),
+            Change::Harmless => {
+                let mut member = *found;
+                if member.mark.is_none() && self.etcd_data()?.is_restored() {
+                    let _stopped = StoppedNode::lock(self.path, record)?;
+                    write_mark(self.path, *member.mark.insert(fastrand::u64(..)))?;
+                }
+                self.remember(record, member).map(|()| true)
+            }
+        }
+    }
+
+    /// Judges data of etcd that the record does not state.
+    fn change_of_data(
+        &mut self,
+        record: &NodeRecord,
+        found: &MemberDirectory,
+    ) -> Result<Change, Failure> {
+        let data = self.etcd_data()?;
+        let Some(recorded) = record.member else {
+            let imported = data.was_imported_by(record, self.initial);
+            if imported == Imported::Unknown {
+                self.notes.push(format!(
+                    "`member` in {} counts as the data from before the import, and is not served. {CHOICE}",
+                    self.path.display()
+                ));
+            }
+            return Ok(if imported == Imported::No { Change::Written } else { Change::Harmless });
+        };
+        let is_unmarked = recorded.mark.is_none();
+        Ok(if is_unmarked && data.is_restored() {
+            Change::Superseded
+        } else if is_unmarked
+            && recorded.database.is_none()
+            && data.was_imported_by(record, self.initial) == Imported::Yes
+        {
+            // The copy for a rollback was elsewhere when the record was written.
+            Change::Harmless
+        } else {
+            change(&recorded, found)
+        })
+    }
+
+    /// Lets `member` decide what the directory holds. A refusal changes nothing.
+    fn replace(
+        &mut self,
+        record: Option<&NodeRecord>,
+        found: &MemberDirectory,
+        configure: impl FnOnce(Place) -> Result<Config, Failure>,
+    ) -> Result<(), Failure> {
+        let path = self.path.display();
+        if let Some(aside) = superseded::find(self.path, found) {
+            self.set_aside(record)?;
+            self.notes
+                .push(format!("`member` is back, and so is its node from {}", aside.display()));
+            return superseded::bring_back(self.path, &aside);
+        }
+        let Some(content_hash) = found.database else {
+            if found.mark.is_none() && !self.path.join(ETCD_LOG).exists() {
+                return self.set_aside(record);
+            }
+            return Err(refusal(format!(
+                "`member` in {path} is incomplete: it has no database of etcd, and the files of its node are not \
+                 beside it. Copy the whole data directory, or restore a snapshot. To start without that data, delete \
+                 `member`"
+            )));
+        };
+        let data = self.etcd_data()?;
+        let place = data.place(self.initial, self.flags.is_forced).map_err(|message| {
+            let first = "Before an import, move IDENTITY, log, store and snapshots out of the data directory. ";
+            refusal(format!("{}{message}", if record.is_some() { first } else { "" }))
+        })?;
+        let config = configure(place)?;
+        self.set_aside(record)?;
+        if data.is_restored() {
+            write_mark(self.path, fastrand::u64(..))?;
+        }
+        let summary = import_member(&config, content_hash)?;
+        wait_until_closed(self.path, CLOSING_TIME_MAX);
+        self.notes.push(format!(
+            "the node begins with etcd's data in {path}: {} keys at revision {}, and {} members",
+            summary.keys,
+            summary.revision.get(),
+            config.members.len()
+        ));
+        Ok(())
+    }
+
+    /// The flag acts once. etcd repeats it at each start, and so splits a cluster that has grown again.
+    fn force(&mut self, record: &NodeRecord) -> Result<(), Failure> {
+        let is_forced = self.flags.is_forced;
+        if is_forced == record.is_forced {
+            if is_forced {
+                let note = "--force-new-cluster has had its effect: remove it. To force another new cluster, first \
+                            start this member once without it";
+                self.notes.push(note.to_owned());
+            }
+            return Ok(());
+        }
+        if is_forced && record.is_ready() {
+            let is_changed = continue_alone(self.path, address_of(&self.initial.advertised))?;
+            wait_until_closed(self.path, CLOSING_TIME_MAX);
+            if is_changed {
+                let note = "--force-new-cluster has made this the only member. Writes that only the others had are \
+                            lost. Remove the flag, and add the others with empty data directories";
+                self.notes.push(note.to_owned());
+            }
+        }
+        let Some(mut record) = self.record()? else { return Ok(()) };
+        let stopped = StoppedNode::lock(self.path, &record)?;
+        record.is_forced = is_forced;
+        stopped.write(&record)
+    }
+
+    fn set_aside(&mut self, record: Option<&NodeRecord>) -> Result<(), Failure> {
+        let Some(record) = record else { return Ok(()) };
+        let aside = StoppedNode::lock(self.path, record)?.set_aside()?;
+        self.notes.push(format!(
+            "`member` was replaced or deleted, so the earlier data is now in {}: delete that once it is not needed",
+            aside.display()
+        ));
+        Ok(())
+    }
+
+    fn remember(&self, record: &NodeRecord, member: MemberDirectory) -> Result<(), Failure> {
+        if record.member == Some(member) || !record.is_ready() {
+            return Ok(());
+        }
+        let mut changed = record.clone();
+        changed.member = Some(member);
+        StoppedNode::lock(self.path, record)?.write(&changed)
+    }
+
+    fn record(&self) -> Result<Option<NodeRecord>, Failure> {
+        NodeRecord::read(self.path).map_err(|error| open_failure(&error.into()))
+    }
+
+    fn etcd_data(&self) -> Result<EtcdData, Failure> {
+        EtcdData::read(self.path, self.flags.wal_dir.as_deref())
+            .map_err(|message| Failure::new(Exit::Storage, message))
+    }
+}
+
+fn change(recorded: &MemberDirectory, found: &MemberDirectory) -> Change {
+    let has_same_mark = recorded.mark == found.mark;
+    if recorded.is_still(found) {
+        Change::Harmless
+    } else if found.database.is_some() {
+        let was_written = has_same_mark && recorded.database.is_some();
+        if was_written { Change::Written } else { Change::Superseded }
+    } else if has_same_mark || found.mark.is_none() && !recorded.is_created_by_node() {
+        Change::Harmless
+    } else {
+        Change::Superseded
+    }
+}
+
+fn refusal(message: String) -> Failure {
+    Failure::new(Exit::Config, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_replaced_directory_or_a_deleted_one_that_the_node_created_supersedes_it() {
+        let member = |mark, database, log| MemberDirectory { mark, database, log };
+        let (missing, created) = (member(None, None, None), member(Some(1), None, None));
+        let (of_etcd, marked) = (member(None, Some(2), Some(3)), member(Some(1), Some(2), Some(3)));
+        for (recorded, found, expected) in [
+            (created, created, Change::Harmless),
+            (created, missing, Change::Superseded),
+            (created, of_etcd, Change::Superseded),
+            (created, marked, Change::Superseded),
+            (created, member(Some(4), None, None), Change::Superseded),
+            (missing, missing, Change::Harmless),
+            (missing, of_etcd, Change::Superseded),
+            (of_etcd, missing, Change::Harmless),
+            (of_etcd, member(None, Some(2), None), Change::Harmless),
+            (of_etcd, marked, Change::Harmless),
+            (of_etcd, member(None, Some(2), Some(4)), Change::Written),
+            (marked, missing, Change::Harmless),
+            (marked, created, Change::Harmless),
+            (marked, member(Some(1), Some(4), Some(3)), Change::Written),
+            (marked, of_etcd, Change::Superseded),
+        ] {
+            assert_eq!(change(&recorded, &found), expected, "{recorded} and {found}");
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The directory `member`, in which etcd has all its data. Operators replace it to restore a member, and delete it to
+//! reset one. A node has its files beside it, so it records what `member` held, and compares that at each start.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+
+use raft_server_store::{EtcdDatabase, EtcdLog};
+use raft_storage::data_directory;
+
+use crate::process::exit::{Exit, Failure};
+
+/// etcd's database in a data directory.
+pub const ETCD_DATABASE: &str = "member/snap/db";
+/// etcd's log in a data directory, unless `--wal-dir` names another place.
+pub const ETCD_LOG: &str = "member/wal";
+const MEMBER: &str = "member";
+/// The file with the mark. etcd ignores it.
+const MARK: &str = "member/raft-server";
+const MARK_DRAFT: &str = "member/raft-server.new";
+/// Follows the number in that file.
+const EXPLANATION: &str = "This file belongs to the raft-server node whose data is beside this directory.\n\
+                           A copy of this directory alone is no backup of that node.";
+const NONE: &str = "none";
+
+/// What `member` holds. The default is an empty or missing directory.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct MemberDirectory {
+    /// The random number that a node has put into a directory which it has created, or which a restore has written: two
+    /// restores of one snapshot differ in nothing else. The directory of a stopped etcd gets none.
+    pub mark: Option<u64>,
+    /// The hash of the content of etcd's database.
+    pub database: Option<u64>,
+    /// The checksum of etcd's log, if that can be read.
+    pub log: Option<u64>,
+}
+
+impl MemberDirectory {
+    /// Reads all of it.
+    ///
+    /// # Errors
+    /// When the mark or the database exists and cannot be read.
+    pub fn read(data_dir: &Path) -> Result<Self, Failure> {
+        let unusable = |name: &str, reason: &dyn fmt::Display| {
+            let path = data_dir.join(name);
+            Failure::new(Exit::Storage, format!("{} cannot be used: {reason}", path.display()))
+        };
+        let mark = match fs::read_to_string(data_dir.join(MARK)) {
+            Ok(text) => {
+                let number = u64::from_str_radix(text.lines().next().unwrap_or_default(), 16);
+                Some(number.map_err(|_| unusable(MARK, &"it does not begin with a number"))?)
+            }
+            Err(error) if is_missing(&error) => None,
+            Err(error) => return Err(unusable(MARK, &error)),
+        };
+        let path = data_dir.join(ETCD_DATABASE);
+        let database = match fs::metadata(&path) {
+            // Opening a pipe would wait for its writer.
+            Ok(found) if !found.is_file() => return Err(unusable(ETCD_DATABASE, &"it is no file")),
+            Err(error) if is_missing(&error) => None,
+            Ok(_) | Err(_) => {
+                let hash = EtcdDatabase::open(&path).and_then(|it| it.content_hash());
+                Some(hash.map_err(|error| unusable(ETCD_DATABASE, &error))?)
+            }
+        };
+        let log = EtcdLog::read(&data_dir.join(ETCD_LOG), u64::MAX).ok();
+        Ok(Self { mark, database, log: log.map(|log| log.checksum.into()) })
+    }
+
+    /// Whether a node has created it. Only then does deleting it reset the node.
+    #[must_use]
+    pub const fn is_created_by_node(&self) -> bool {
+        self.mark.is_some() && self.database.is_none()
+    }
+
+    /// Whether `found` is the directory that was recorded as `self`. A mark is written before it is recorded.
+    #[must_use]
+    pub fn is_still(&self, found: &Self) -> bool {
+        self.database == found.database
+            && (self.mark == found.mark || self.mark.is_none() && self.database.is_some())
+            && self.log.zip(found.log).is_none_or(|(recorded, found)| recorded == found)
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut numbers = text.split(' ').map(|word| match word {
+            NONE => Some(None),
+            hex => u64::from_str_radix(hex, 16).ok().map(Some),
+        });
+        Some(Self { mark: numbers.next()??, database: numbers.next()??, log: numbers.next()?? })
+    }
+}
+
+impl fmt::Display for MemberDirectory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |it: Option<u64>| it.map_or_else(|| NONE.to_owned(), |it| format!("{it:x}"));
+        write!(f, "{} {} {}", text(self.mark), text(self.database), text(self.log))
+    }
+}
+
+/// Puts a mark into `member`, which is created if it is missing; durable on return.
+///
+/// # Errors
+/// When the disk fails.
+pub fn write_mark(data_dir: &Path, mark: u64) -> Result<(), Failure> {
+    let (member, draft, path) =
+        (data_dir.join(MEMBER), data_dir.join(MARK_DRAFT), data_dir.join(MARK));
+    let write = || -> io::Result<()> {
+        data_directory::create(&member).map_err(io::Error::other)?;
+        let mut file = File::create(&draft)?;
+        writeln!(file, "{mark:016x}\n{EXPLANATION}")?;
+        file.sync_all()?;
+        fs::rename(&draft, &path)?;
+        File::open(&member)?.sync_all()
+    };
+    write().map_err(|error| {
+        Failure::new(Exit::Storage, format!("writing {} failed: {error}", path.display()))
+    })
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}

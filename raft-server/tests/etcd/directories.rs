@@ -1,0 +1,159 @@
+//! What operators of etcd do to a data directory: restore, replace, delete, and `--force-new-cluster`.
+
+use std::fs;
+use std::path::Path;
+
+use prost::encoding::{bytes as bytes_field, uint64};
+use serde_json::{Value, json};
+
+use super::flags::Members;
+use super::migration::save;
+use super::nodes::{Nodes, bytes};
+use crate::process::poll::until_contains;
+
+/// The database of a snapshot in which the key `a` has this value, at revision 2.
+fn database(value: &str) -> Vec<u8> {
+    let source = Nodes::started(1);
+    source.put(1, "a", value);
+    let mut file = save(&source, "");
+    file.truncate(file.len() - 32);
+    file
+}
+
+/// A message of Protocol Buffers whose first fields are numbers, and whose next field has the data.
+fn message(numbers: &[u64], data: &[u8]) -> Vec<u8> {
+    let (mut encoded, mut tag) = (Vec::new(), 1);
+    for number in numbers {
+        uint64::encode(tag, number, &mut encoded);
+        tag += 1;
+    }
+    if !data.is_empty() {
+        bytes_field::encode(tag, &data.to_vec(), &mut encoded);
+    }
+    encoded
+}
+
+/// Replaces `member` by what `etcdutl snapshot restore` writes for a cluster of the first `count` members.
+fn restore(members: &Members, own: usize, count: usize, cluster_id: u64, database: &[u8]) {
+    let id = |member: usize| member as u64 + 1;
+    let mut records = vec![(1, message(&[id(own), cluster_id], &[]))];
+    for member in 0..count {
+        let context = json!({ "id": id(member), "peerURLs": [members.peer_url(member)] });
+        let change = message(&[0, 0, id(member)], context.to_string().as_bytes());
+        records.push((2, message(&[1, 1, id(member)], &change)));
+    }
+    records.push((3, message(&[1, 1, count as u64], &[])));
+    records.push((5, message(&[count as u64, 1], &[])));
+    let (mut checksum, mut log) = (0, Vec::new());
+    for (kind, data) in records {
+        checksum = crc32c::crc32c_append(checksum, &data);
+        let record = message(&[kind, checksum.into()], &data);
+        log.extend((record.len() as u64).to_le_bytes());
+        log.extend(record);
+    }
+    let member = members.path(&format!("m{own}.etcd/member"));
+    let _ = fs::remove_dir_all(&member);
+    for (directory, name, content) in [("snap", "db", database), ("wal", "0-0.wal", &log[..])] {
+        fs::create_dir_all(member.join(directory)).unwrap();
+        fs::write(member.join(directory).join(name), content).unwrap();
+    }
+}
+
+fn range(members: &Members, member: usize) -> Value {
+    members.ok(member, "", "kv/range", &json!({ "key": bytes("a") }))
+}
+
+fn count(directory: &Path) -> usize {
+    fs::read_dir(directory).unwrap().count()
+}
+
+#[test]
+fn restored_members_start_with_their_ids_and_revisions_and_refuse_another_snapshot() {
+    let (mut members, saved) = (Members::new(3), database("saved"));
+    for (member, database) in [&saved, &saved, &database("other")].into_iter().enumerate() {
+        restore(&members, member, 3, 77, database);
+        fs::write(members.path(&format!("m{member}.etcd/config")), "").unwrap();
+    }
+    (0..2).for_each(|member| members.start(member, ""));
+    members.assert_value(1, "", "saved");
+    let header = &range(&members, 0)["header"];
+    assert_eq!((&header["cluster_id"], &header["revision"]), (&json!("77"), &json!("2")));
+    members.start(2, "");
+    assert!(members.refusal(2).contains("different clusters"));
+    restore(&members, 2, 3, 77, &saved);
+    members.start(2, "");
+    members.assert_value(2, "", "saved");
+}
+
+#[test]
+fn each_restore_of_one_snapshot_counts_and_deleting_it_discards_nothing() {
+    let (mut members, saved) = (Members::new(1), database("saved"));
+    members.start(0, "");
+    for _ in 0..2 {
+        members.put(0, "later");
+        members.kill(0);
+        restore(&members, 0, 1, 77, &saved);
+        members.start(0, "");
+        members.assert_value(0, "", "saved");
+    }
+    assert_eq!(count(&members.path("m0.etcd/superseded")), 2);
+    members.put(0, "last");
+    members.start(0, "");
+    members.assert_value(0, "", "last");
+    members.kill(0);
+    fs::write(members.path("m0.etcd/member/snap/db"), database("of etcd")).unwrap();
+    members.start(0, "");
+    assert!(members.refusal(0).contains("was written or replaced"));
+    fs::remove_dir_all(members.path("m0.etcd/member")).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "last");
+}
+
+#[test]
+fn node_that_created_member_is_reset_without_it_and_returns_with_it() {
+    let mut members = Members::new(1);
+    let (member, moved) = (members.path("m0.etcd/member"), members.path("moved"));
+    members.start(0, "");
+    members.put(0, "first");
+    members.kill(0);
+    fs::rename(&member, &moved).unwrap();
+    members.start(0, "");
+    assert_eq!(range(&members, 0)["kvs"], Value::Null);
+    members.kill(0);
+    fs::remove_dir_all(&member).unwrap();
+    fs::rename(&moved, &member).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "first");
+
+    members.kill(0);
+    fs::create_dir(members.path("copy")).unwrap();
+    fs::rename(&member, members.path("copy/member")).unwrap();
+    members.start(0, "--data-dir copy");
+    assert!(members.refusal(0).contains("is incomplete"));
+}
+
+#[test]
+fn forced_member_continues_alone_once_and_the_flag_that_stays_splits_nothing() {
+    const FORCE: &str = "--force-new-cluster";
+    let mut members = Members::new(3);
+    let both = format!("--initial-cluster {}", members.list(&[0, 1]));
+    (0..2).for_each(|member| members.start(member, &both));
+    members.put(0, "1");
+    members.kill(1);
+    members.start(0, FORCE);
+    members.assert_value(0, "", "1");
+    members.until_voters(&[0]);
+    members.join(2, 0, false);
+    members.until_voters(&[0, 2]);
+    members.start(0, FORCE);
+    members.put(0, "2");
+    members.assert_value(2, "", "2");
+    members.until_voters(&[0, 2]);
+
+    members.kill(2);
+    members.start(0, "--snapshot-count 7");
+    until_contains(|| members.log(0), "--snapshot-count has no effect");
+    members.start(0, FORCE);
+    members.assert_value(0, "", "2");
+    members.until_voters(&[0]);
+}
