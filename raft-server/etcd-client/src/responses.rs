@@ -22,6 +22,8 @@ pub struct Responses<A> {
     body: RecvStream,
     /// Not decoded yet.
     received: Bytes,
+    /// The bytes that are left of a response whose first fields are decoded.
+    rest: Option<usize>,
     /// Whether the status has arrived, and is OK.
     has_ended: bool,
     silence_max: Option<Duration>,
@@ -42,7 +44,15 @@ impl<A> Responses<A> {
             return Err(Error::NotGrpc(head.status));
         }
         let (received, message) = (Bytes::new(), PhantomData);
-        Ok(Self { body, received, has_ended, silence_max, _requests: requests, message })
+        Ok(Self {
+            body,
+            received,
+            rest: None,
+            has_ended,
+            silence_max,
+            _requests: requests,
+            message,
+        })
     }
 
     /// Waits for more bytes, or for the status.
@@ -93,6 +103,57 @@ impl<A: Message + Default> Responses<A> {
     pub async fn expect(&mut self) -> Result<A, Error> {
         self.next().await?.ok_or_else(|| Error::broken("the server has ended a call"))
     }
+
+    /// The fields of a response that have arrived, and whether they are its last. Only they are in memory, so the
+    /// response may have any length. Use no other method before its last fields. The future may be dropped at any time.
+    pub async fn expect_fields(&mut self) -> Result<(A, bool), Error> {
+        loop {
+            if self.rest.is_none()
+                && let Some(&[_, a, b, c, d]) = self.received.first_chunk()
+            {
+                self.received.advance(PREFIX_BYTES);
+                self.rest = Some(u32::from_be_bytes([a, b, c, d]) as usize);
+            }
+            if let Some(rest) = self.rest {
+                let is_last = self.received.len() >= rest;
+                let length = if is_last { rest } else { length_of_whole_fields(&self.received) };
+                if is_last || length > 0 {
+                    self.rest = (!is_last).then_some(rest - length);
+                    let fields =
+                        A::decode(self.received.split_to(length)).map_err(Error::broken)?;
+                    return Ok((fields, is_last));
+                }
+                if self.received.len() > MESSAGE_BYTES_MAX {
+                    return Err(Error::TooLong(rest));
+                }
+            }
+            if self.has_ended {
+                return Err(Error::broken("the server has ended a call"));
+            }
+            self.receive().await?;
+        }
+    }
+}
+
+fn length_of_whole_fields(bytes: &[u8]) -> usize {
+    let mut rest = bytes;
+    while let Some(after) = after_field(rest) {
+        rest = after;
+    }
+    bytes.len() - rest.len()
+}
+
+/// What follows the first field, if that is whole. The low bits of its key are its wire type.
+fn after_field(mut bytes: &[u8]) -> Option<&[u8]> {
+    let mut number = || prost::decode_length_delimiter(&mut bytes).ok();
+    let length = match number()? & 7 {
+        0 => number().map(|_| 0)?,
+        1 => 8,
+        2 => number()?,
+        5 => 4,
+        _ => return None,
+    };
+    bytes.get(length..)
 }
 
 async fn within<T>(time: Option<Duration>, work: impl Future<Output = T>) -> Result<T, Error> {
@@ -120,8 +181,8 @@ mod tests {
     use crate::methods::LEASE_LEASES;
     use crate::{Connection, Options};
 
-    /// The outcome of a call at a server that sends these frames and this status. "never" leaves the call open.
-    async fn outcome(frames: &'static [&[u8]], status: Option<&'static str>) -> String {
+    /// A connection to a server that sends these frames and this status. "never" leaves the call open.
+    async fn connect(frames: &'static [&[u8]], status: Option<&'static str>) -> Connection {
         let (near, far) = tokio::io::duplex(1 << 16);
         tokio::spawn(async move {
             let mut server = h2::server::handshake(far).await.unwrap();
@@ -135,8 +196,31 @@ mod tests {
             server.accept().await;
         });
         let options = Options { silence_max: Some(Duration::from_secs(1)), ..Options::DEFAULT };
-        let connection = Connection::over(near, "http://a", options).await.unwrap();
+        Connection::over(near, "http://a", options).await.unwrap()
+    }
+
+    async fn outcome(frames: &'static [&[u8]], status: Option<&'static str>) -> String {
+        let connection = connect(frames, status).await;
         format!("{:?}", connection.call(LEASE_LEASES, &Empty {}).await.map(|it| it.leases))
+    }
+
+    /// etcd puts up to a thousand revisions into one response of a watch.
+    #[tokio::test(start_paused = true)]
+    async fn fields_are_decoded_as_they_arrive_whatever_the_length_of_their_response() {
+        const FRAMES: &[&[u8]] = &[
+            b"\0\0\0\0\x08\x12\x02\x08\x01\x12",
+            b"\x02\x08",
+            b"\x02\0\0\0\0\0\0\x7f\0",
+            b"\0\0\x18\x05\x12\x02\x08\x03\x12\x02",
+        ];
+        let connection = connect(FRAMES, Some("never")).await;
+        let mut responses = connection.stream(LEASE_LEASES, &[Empty {}]).await.unwrap();
+        for expected in [(vec![1], false), (vec![2], true), (vec![], true), (vec![3], false)] {
+            let (fields, is_last) = responses.expect_fields().await.unwrap();
+            let ids: Vec<i64> = fields.leases.iter().map(|lease| lease.id).collect();
+            assert_eq!((ids, is_last), expected);
+        }
+        assert!(matches!(responses.expect_fields().await, Err(Error::Silent)));
     }
 
     /// An import would take a part of a snapshot for the whole.

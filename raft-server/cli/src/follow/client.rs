@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::endpoints::Endpoints;
 use super::fault::{Fault, Kind};
 use super::responses::Responses;
+use super::stalls::Stalls;
 
 /// As `key` the lowest key, and as `range_end` no end.
 pub(super) const ZERO: Bytes = Bytes::from_static(&[0]);
@@ -31,6 +32,7 @@ pub(super) struct Client {
     login: Option<(String, PathBuf)>,
     /// The number of the present connection, and that connection once it is made.
     current: Mutex<(usize, Option<Connection>)>,
+    pub(super) stalls: Stalls,
 }
 
 impl Client {
@@ -39,7 +41,7 @@ impl Client {
         endpoints: Endpoints,
         login: Option<(String, PathBuf)>,
     ) -> Self {
-        Self { side, endpoints, login, current: Mutex::default() }
+        Self { side, endpoints, login, current: Mutex::default(), stalls: Stalls::default() }
     }
 
     /// A call with one response. It may take effect several times.

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use bytes::Bytes;
 use prost::Message;
 use raft_server_store::etcd_types::etcd::{Empty, KeyValue, RangeRequest};
-use raft_server_store::etcd_types::follow::Compared;
 use raft_server_store::etcd_types::follow::step::Action;
+use raft_server_store::etcd_types::follow::{Compared, Events};
 use raft_server_store::etcd_types::successor;
 
 use super::client::ZERO;
@@ -98,14 +98,15 @@ impl Sides {
     }
 
     async fn compare_events(&self, after: i64, up_to: i64) -> Result<(), Fault> {
-        let (mut source, mut target) = tokio::try_join!(
-            Revisions::after(&self.source, after),
-            Revisions::after(&self.target, after)
-        )?;
+        let mut source = Revisions::after(&self.source, after);
+        let mut target = Revisions::after(&self.target, after);
         for revision in after + 1..=up_to {
             let (source, target) = tokio::try_join!(source.next(), target.next())?;
-            if let Some(event) = first_difference(&source.events, &target.events) {
-                return Err(differs(revision, in_key(event.kv.as_ref())));
+            if source.events != target.events {
+                let [source, target] =
+                    [source, target].map(|it| Events::decode(&it.events[..]).unwrap_or_default());
+                let event = first_difference(&source.events, &target.events);
+                return Err(differs(revision, in_key(event.and_then(|it| it.kv.as_ref()))));
             }
         }
         Ok(())

@@ -5,12 +5,12 @@ use std::pin::pin;
 
 use raft_server_store::etcd_types::PART_BYTES_MAX;
 use raft_server_store::etcd_types::etcd::RangeRequest;
-use raft_server_store::etcd_types::follow::Events;
+use raft_server_store::etcd_types::follow::Step;
 use raft_server_store::etcd_types::follow::step::Action;
 
 use super::client::ZERO;
 use super::fault::{Fault, Kind};
-use super::revisions::{Changes, Revisions};
+use super::revisions::{Changes, PREFIX_BYTES, Revisions};
 use super::sides::Sides;
 
 /// The watch is read so far ahead of the new cluster.
@@ -52,7 +52,7 @@ impl Sides {
             read => return read.map(|_| known),
         }
         // Only a watch tells the revision.
-        let compacted = match Revisions::after(&self.source, known).await?.next().await {
+        let compacted = match Revisions::after(&self.source, known).next().await {
             Err(Fault { kind: Kind::Compacted(compacted), .. }) => compacted,
             next => return next.map(|_| known),
         };
@@ -61,14 +61,13 @@ impl Sides {
     }
 
     async fn copy_between(&self, after: i64, up_to: i64) -> Result<(), Fault> {
-        let (mut revisions, mut queue) =
-            (Revisions::after(&self.source, after).await?, Queue::default());
+        let (mut revisions, mut queue) = (Revisions::after(&self.source, after), Queue::default());
         loop {
             let Some((events, last)) = queue.take() else {
                 queue.push(revisions.next().await?);
                 continue;
             };
-            let mut step = pin!(self.step(Action::Events(events)));
+            let mut step = pin!(self.send_events(events, last));
             loop {
                 tokio::select! {
                     biased;
@@ -81,25 +80,35 @@ impl Sides {
             }
         }
     }
+
+    async fn send_events(&self, events: Vec<u8>, last: i64) -> Result<(), Fault> {
+        let parts = Step::parts_of_events(&events);
+        drop(events);
+        let Err(fault) = self.send(&parts).await else { return Ok(()) };
+        // The call that applies a large revision may time out, and its repetition finds the other parts gone.
+        let is_applied = fault.kind == Kind::Raced && self.state().await?.revision >= last;
+        if is_applied { Ok(()) } else { Err(fault) }
+    }
 }
 
 impl Queue {
     fn push(&mut self, changes: Changes) {
-        self.bytes += changes.bytes;
+        self.bytes += changes.events.len();
         self.revisions.push_back(changes);
     }
 
     /// The events of the next step, and its last revision. A step of several parts has one revision, so that it is the
     /// same in every command that copies.
-    fn take(&mut self) -> Option<(Events, i64)> {
-        let Changes { mut revision, mut events, mut bytes } = self.revisions.pop_front()?;
-        while self.revisions.front().is_some_and(|next| bytes + next.bytes < PART_BYTES_MAX)
-            && let Some(next) = self.revisions.pop_front()
+    fn take(&mut self) -> Option<(Vec<u8>, i64)> {
+        let Changes { mut revision, mut events } = self.revisions.pop_front()?;
+        while let Some(next) = self.revisions.front()
+            && events.len() + next.events.len() < PART_BYTES_MAX - PREFIX_BYTES
         {
-            (revision, bytes) = (next.revision, bytes + next.bytes);
-            events.extend(next.events);
+            revision = next.revision;
+            events.extend_from_slice(&next.events);
+            self.revisions.pop_front();
         }
-        self.bytes -= bytes;
-        Some((Events { events }, revision))
+        self.bytes -= events.len();
+        Some((events, revision))
     }
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::stderr::note;
 use raft_server_etcd_client::Error as CallError;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::sleep;
@@ -23,7 +24,7 @@ pub(super) struct Fault {
 pub(super) enum Kind {
     /// The same call may succeed on another connection.
     Connection,
-    /// Nothing has arrived for a long time. A watch has nothing to send while nobody writes.
+    /// Nothing has arrived for a long time.
     Silent,
     /// No member has served the call for some time.
     Unreachable,
@@ -31,7 +32,7 @@ pub(super) enum Kind {
     Raced,
     /// The history begins at this revision; 0 if that is not known.
     Compacted(i64),
-    /// A response is longer than this client takes.
+    /// A response is longer than this client takes, or than the member sends.
     TooLong,
     /// The keys or events of the two sides differ.
     Differs,
@@ -80,8 +81,14 @@ impl Fault {
             Code::Internal,
             Code::Unknown,
         ];
+        // gRPC in Go has these words for a response above 2 GiB, and for one above 4 GiB.
+        let is_too_long = ["trying to send message larger", "grpc: message too large"]
+            .iter()
+            .any(|cause| text.contains(cause));
         let kind = if error == Error::COMPACTED {
             Kind::Compacted(0)
+        } else if is_too_long && error.code() == Code::ResourceExhausted {
+            Kind::TooLong
         } else if error.code() == Code::Aborted
             || [Error::USER_NOT_FOUND, Error::ROLE_NOT_FOUND].contains(&error)
         {
@@ -115,7 +122,10 @@ impl Fault {
 pub(super) async fn again<T>(mut work: impl AsyncFnMut() -> Result<T, Fault>) -> Result<T, Fault> {
     for _ in 1..ATTEMPTS {
         match work().await {
-            Err(fault) if fault.may_pass() => sleep(PAUSE).await,
+            Err(fault) if fault.may_pass() => {
+                note(format_args!("{fault}; trying again"));
+                sleep(PAUSE).await;
+            }
             ended => return ended,
         }
     }

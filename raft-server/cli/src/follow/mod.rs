@@ -16,6 +16,7 @@ mod responses;
 mod revisions;
 mod run;
 mod sides;
+mod stalls;
 mod users;
 
 pub(crate) use args::SidesArgs;

@@ -11,9 +11,9 @@ pub(super) struct Responses<A> {
 }
 
 impl<A: Message + Default> Responses<A> {
-    /// The next response, which must exist. The future may be dropped at any time.
-    pub(super) async fn expect(&mut self) -> Result<A, Fault> {
-        self.stream.expect().await.map_err(|error| Fault::of_call(&self.origin, error))
+    /// The next fields of a response, and whether they are its last. The future may be dropped at any time.
+    pub(super) async fn expect_fields(&mut self) -> Result<(A, bool), Fault> {
+        self.stream.expect_fields().await.map_err(|error| Fault::of_call(&self.origin, error))
     }
 
     /// `None` at the end of the call.

@@ -115,7 +115,6 @@ async fn repeat(mut work: impl AsyncFnMut() -> Result<Duration, Fault>) -> Fault
     loop {
         let pause = match work().await {
             Ok(pause) => pause,
-            Err(Fault { kind: Kind::Silent, .. }) => Duration::ZERO,
             Err(fault) if fault.may_pass() || fault.kind == Kind::Unreachable => {
                 note(format_args!("{fault}; trying again"));
                 SECOND

@@ -49,9 +49,13 @@ impl Sides {
 
     /// Changes the new cluster.
     pub(super) async fn step(&self, action: Action) -> Result<(), Fault> {
-        let parts = Step { action: Some(action) }.parts();
+        self.send(&Step { action: Some(action) }.parts()).await
+    }
+
+    /// Sends the parts of one step.
+    pub(super) async fn send(&self, parts: &[Part]) -> Result<(), Fault> {
         let _turn = if parts.len() > 1 { Some(self.long_step.lock().await) } else { None };
-        for part in &parts {
+        for part in parts {
             self.target.call(STEP, part).await?;
         }
         Ok(())

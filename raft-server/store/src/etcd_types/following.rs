@@ -19,7 +19,21 @@ impl Step {
     /// The parts in which it is sent.
     #[doc(hidden)]
     pub fn parts(&self) -> Vec<Part> {
-        let bytes = bytes::Bytes::from(self.encode_to_vec());
+        Self::split(self.encode_to_vec())
+    }
+
+    /// The parts of the step with these encoded `Events`. Decoded, small events take several times the memory.
+    #[doc(hidden)]
+    pub fn parts_of_events(events: &[u8]) -> Vec<Part> {
+        const KEY_OF_EVENTS: u8 = 0x0a;
+        let mut step = vec![KEY_OF_EVENTS];
+        prost::encode_length_delimiter(events.len(), &mut step).expect("a vector grows");
+        step.extend_from_slice(events);
+        Self::split(step)
+    }
+
+    fn split(step: Vec<u8>) -> Vec<Part> {
+        let bytes = bytes::Bytes::from(step);
         let digest = bytes::Bytes::copy_from_slice(digest(&SHA256, &bytes).as_ref());
         let part = |offset: usize| Part {
             digest: digest.clone(),
@@ -67,5 +81,20 @@ impl Error {
         const TEXT: &str = "this cluster follows no other one: its cut-over is finished, or its members were not \
                             imported with --follow";
         Self::new(Code::FailedPrecondition, TEXT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd_types::etcd::Event;
+    use crate::etcd_types::follow::Events;
+
+    /// Commands of several releases may send the parts of one step together.
+    #[test]
+    fn encoded_events_give_the_parts_of_their_step() {
+        let events = Events { events: vec![Event::default(); 100] };
+        let parts = Step::parts_of_events(&events.encode_to_vec());
+        assert_eq!(parts, Step { action: Some(Action::Events(events)) }.parts());
     }
 }
