@@ -205,6 +205,43 @@ fn password_that_has_changed_since_the_snapshot_is_carried() {
     assert_eq!([web("old"), web("new")], [400, 200]);
 }
 
+/// The open watch of the command goes on delivering, with or without a login.
+#[test]
+fn new_cluster_is_closed_before_it_gets_a_write_that_the_source_protects() {
+    for has_login in [true, false] {
+        let moving = Move::of(Nodes::started(1));
+        let Move { source, target } = &moving;
+        let file = source.cluster.path("password");
+        std::fs::write(&file, "root").unwrap();
+        let file = file.display();
+        let login = format!(
+            "--from-user root --from-password-file {file} --to-user root --to-password-file {file}"
+        );
+        let flags = if has_login { format!("--follow {login}") } else { "--follow".to_owned() };
+        let follower = moving.start(&flags);
+        put(source, "public", "1");
+        follower.until_printed("compared up to 2");
+        let secret = json!({ "key": bytes("secret") });
+        let mut watch = target.watch(1, &secret);
+
+        let root = json!({ "name": "root", "password": "root" });
+        source.enable_with_root(&root);
+        source.ok_as(1, &source.log_in("root"), "kv/put", &secret);
+        if has_login {
+            moving.until_target("auth/authenticate", &root, |it| it["token"].is_string());
+            follower.until_printed("revision 3 of 3");
+        } else {
+            follower.finish().expect(1, &["name a user with the role root"]);
+        }
+        let refusal = target.post(1, "kv/range", &all_keys()).1.to_string();
+        assert!(refusal.contains("user name is empty"), "{refusal}");
+
+        moving.run(&format!("--finish {login}"), 0, "at revision 3 with 2 keys, 0 leases, 1 users");
+        assert_eq!(watch.next()["result"]["canceled"], true);
+        assert_eq!(target.ok_as(1, &target.log_in("root"), "kv/range", &secret)["count"], "1");
+    }
+}
+
 #[test]
 fn alarm_other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
     let fill = |last: &str| {

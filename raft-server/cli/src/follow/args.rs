@@ -57,10 +57,8 @@ impl SidesArgs {
         let (from, to) = (self.from_cert.zip(self.from_key), self.to_cert.zip(self.to_key));
         let from = Endpoints::new("--from", self.from, self.from_cacert, from).map_err(unusable)?;
         let to = Endpoints::new("--to", self.to, self.to_cacert, to).map_err(unusable)?;
-        Ok(Sides {
-            source: Client::new("the source", from, self.from_user.zip(self.from_password_file)),
-            target: Client::new("the new cluster", to, self.to_user.zip(self.to_password_file)),
-            long_step: tokio::sync::Mutex::default(),
-        })
+        let source = Client::new("the source", from, self.from_user.zip(self.from_password_file));
+        let target = Client::new("the new cluster", to, self.to_user.zip(self.to_password_file));
+        Ok(Sides::new(source, target))
     }
 }

@@ -1,19 +1,21 @@
 //! A client of etcd's API for one side. It logs in, and turns to the next member when a call fails.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
 use raft_server_etcd_client::methods::{AUTHENTICATE, Method, RANGE};
 use raft_server_etcd_client::{Connection, Error as CallError};
-use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{AuthenticateRequest, RangeRequest, RangeResponse};
+use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::endpoints::Endpoints;
 use super::fault::{Fault, Kind};
+use super::keeper::{KEEPER, Keeper};
 use super::responses::Responses;
 use super::stalls::Stalls;
 
@@ -27,9 +29,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Client {
     side: &'static str,
-    endpoints: Endpoints,
+    endpoints: Arc<Endpoints>,
     /// A user, and the file with its password.
     login: Option<(String, PathBuf)>,
+    /// Set for the new cluster.
+    keeper: Option<Keeper>,
     /// The number of the present connection, and that connection once it is made.
     current: Mutex<(usize, Option<Connection>)>,
     pub(super) stalls: Stalls,
@@ -41,7 +45,46 @@ impl Client {
         endpoints: Endpoints,
         login: Option<(String, PathBuf)>,
     ) -> Self {
-        Self { side, endpoints, login, current: Mutex::default(), stalls: Stalls::default() }
+        Self::sharing(side, Arc::new(endpoints), login)
+    }
+
+    fn sharing(
+        side: &'static str,
+        endpoints: Arc<Endpoints>,
+        login: Option<(String, PathBuf)>,
+    ) -> Self {
+        Self {
+            side,
+            endpoints,
+            login,
+            keeper: None,
+            current: Mutex::default(),
+            stalls: Stalls::default(),
+        }
+    }
+
+    /// Another client of the same side.
+    pub(super) fn without_login(&self) -> Self {
+        Self::sharing(self.side, Arc::clone(&self.endpoints), None)
+    }
+
+    /// This client, which also logs in at a cluster that is closed.
+    pub(super) fn with_keeper(self) -> Self {
+        Self { keeper: Some(Keeper::of(&self.endpoints.url(0).to_string())), ..self }
+    }
+
+    /// A password with which this client can log in as [`KEEPER`].
+    pub(super) fn password_of_keeper(&self) -> Result<String, Fault> {
+        match self.password()?.filter(|password| !password.is_empty()) {
+            Some(password) => Ok(password),
+            None => self.keeper.as_ref().expect("only the new cluster is closed").choose_password(),
+        }
+    }
+
+    pub(super) fn forget_keeper(&self) {
+        if let Some(keeper) = &self.keeper {
+            keeper.forget();
+        }
     }
 
     /// A call with one response. It may take effect several times.
@@ -71,8 +114,22 @@ impl Client {
 
     /// The newest revision, by a linearizable read.
     pub(super) async fn revision(&self) -> Result<i64, Fault> {
-        let request = RangeRequest { key: ZERO, count_only: true, ..RangeRequest::default() };
-        Ok(self.range(&request).await?.header.unwrap_or_default().revision)
+        Ok(self.range(&smallest_read()).await?.header.unwrap_or_default().revision)
+    }
+
+    /// Whether a linearizable read with an invalid token succeeds, which it never does while authentication is enabled.
+    /// Without a token, the name in a certificate would count.
+    pub(super) async fn ignores_tokens(&self) -> Result<bool, Fault> {
+        let request = smallest_read();
+        let read = self.patiently(async |connection| {
+            let connection = connection.clone().with_metadata("token", "none")?;
+            match connection.call(RANGE, &request).await {
+                Ok(_) => Ok(true),
+                Err(error) if error.code() == Code::Unavailable => Err(error),
+                Err(_) => Ok(false),
+            }
+        });
+        Ok(read.await?.0)
     }
 
     /// Also returns the number of the connection on which the attempt has succeeded.
@@ -113,7 +170,7 @@ impl Client {
             return fault;
         }
         // A connection from before authentication was enabled has no token, and counts as the user of its certificate.
-        if self.login.is_some() && is_first_attempt {
+        if (self.login.is_some() || self.keeper.is_some()) && is_first_attempt {
             return Fault::new(Kind::Connection, fault);
         }
         let flag = self.endpoints.flag;
@@ -140,21 +197,47 @@ impl Client {
         let connection = connected.unwrap_or(Err(CallError::Silent)).map_err(fault)?;
         // A member that is cut off ends the call, instead of sending no events.
         let connection = connection.with_metadata("hasleader", "true").map_err(fault)?;
-        let Some((name, file)) = &self.login else { return Ok(connection) };
+        let mut refusal = None;
+        for (name, password) in self.logins()? {
+            let request = AuthenticateRequest { name: name.to_owned(), password };
+            match connection.call(AUTHENTICATE, &request).await.map_err(fault) {
+                Ok(response) => {
+                    return connection.with_metadata("token", &response.token).map_err(fault);
+                }
+                Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => return Ok(connection),
+                Err(fault) if matches!(fault.kind, Kind::Refused(_)) => {
+                    refusal.get_or_insert(fault);
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        let Some((fault, (name, file))) = refusal.zip(self.login.as_ref()) else {
+            return Ok(connection);
+        };
+        let message = format!("{fault} (user {name}, password in {})", file.display());
+        Err(Fault::new(Kind::Lasting, message))
+    }
+
+    /// The users and passwords that are tried, in their order.
+    fn logins(&self) -> Result<Vec<(&str, String)>, Fault> {
+        let (name, password) =
+            (self.login.as_ref().map(|(name, _)| name.as_str()), self.password()?);
+        let mut logins: Vec<_> = name.zip(password.clone()).into_iter().collect();
+        if let Some(keeper) = &self.keeper {
+            logins.extend(password.into_iter().chain(keeper.password()).map(|it| (KEEPER, it)));
+            // Another command may have delivered the users since the first attempt.
+            let first = logins.first().filter(|(name, _)| *name != KEEPER).cloned();
+            logins.extend(first);
+        }
+        Ok(logins)
+    }
+
+    fn password(&self) -> Result<Option<String>, Fault> {
+        let Some((_, file)) = &self.login else { return Ok(None) };
         let password = std::fs::read_to_string(file).map_err(|error| {
             Fault::new(Kind::Lasting, format!("reading {} failed: {error}", file.display()))
         })?;
-        let password = password.trim_end_matches(['\r', '\n']).to_owned();
-        let request = AuthenticateRequest { name: name.clone(), password };
-        match connection.call(AUTHENTICATE, &request).await.map_err(fault) {
-            Ok(response) => connection.with_metadata("token", &response.token).map_err(fault),
-            Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => Ok(connection),
-            Err(fault) if matches!(fault.kind, Kind::Refused(_)) => {
-                let message = format!("{fault} (user {name}, password in {})", file.display());
-                Err(Fault::new(Kind::Lasting, message))
-            }
-            Err(fault) => Err(fault),
-        }
+        Ok(Some(password.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
     fn fault(&self, number: usize, error: CallError) -> Fault {
@@ -165,6 +248,10 @@ impl Client {
     fn origin(&self, number: usize) -> String {
         format!("{} at {}", self.side, self.endpoints.url(number))
     }
+}
+
+fn smallest_read() -> RangeRequest {
+    RangeRequest { key: ZERO, count_only: true, ..RangeRequest::default() }
 }
 
 #[cfg(test)]

@@ -62,12 +62,23 @@ impl Sides {
 
     async fn copy_between(&self, after: i64, up_to: i64) -> Result<(), Fault> {
         let (mut revisions, mut queue) = (Revisions::after(&self.source, after), Queue::default());
+        // The source may have enabled authentication before any revision after this one.
+        let mut checked = after;
         loop {
             let Some((events, last)) = queue.take() else {
                 queue.push(revisions.next().await?);
                 continue;
             };
-            let mut step = pin!(self.send_events(events, last));
+            let needs_check = last > checked;
+            if needs_check {
+                checked = queue.revisions.back().map_or(last, |newest| newest.revision);
+            }
+            let mut step = pin!(async move {
+                if needs_check {
+                    self.close_if_protected().await?;
+                }
+                self.send_events(events, last).await
+            });
             loop {
                 tokio::select! {
                     biased;

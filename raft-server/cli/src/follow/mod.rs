@@ -5,11 +5,13 @@
 
 mod args;
 mod client;
+mod closing;
 mod compare;
 mod copy;
 mod cut_over;
 mod endpoints;
 mod fault;
+mod keeper;
 mod lag;
 mod leases;
 mod responses;

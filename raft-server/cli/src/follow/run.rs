@@ -7,7 +7,7 @@ use raft_server_daemon::process::signals::Signals;
 use raft_server_daemon::terminal::stderr::note;
 use raft_server_store::etcd_types::Error;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::args::SidesArgs;
 use super::compare::Extent;
@@ -22,8 +22,13 @@ use crate::output::{Format, print_json, print_text};
 const SECOND: Duration = Duration::from_secs(1);
 /// The pause between two comparisons, and between two looks at what has no events.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after a snapshot, which is work for the source.
-const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause between two looks at whether the source has enabled authentication.
+const CLOSING_INTERVAL: Duration = Duration::from_millis(200);
+/// The shortest pause after reading every user and role of the source.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(10);
+/// Copying users is work for the source. The pause after it is so many times as long, up to a limit.
+const USERS_PAUSE_FACTOR: u32 = 10;
+const USERS_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Task {
@@ -41,7 +46,7 @@ pub(crate) fn run(args: SidesArgs, task: Task, format: Format) -> Result<(), Fai
     runtime.block_on(async {
         let mut signals = Signals::install().map_err(failed)?;
         tokio::select! {
-            done = work(&sides, task, format) => done.map_err(|fault| Failure::new(Exit::Failure, fault)),
+            done = work_and_close(&sides, task, format) => done.map_err(|fault| Failure::new(Exit::Failure, fault)),
             name = signals.next() => match task {
                 Task::Follow => Ok(()),
                 Task::Finish { fences: true } => {
@@ -56,6 +61,18 @@ pub(crate) fn run(args: SidesArgs, task: Task, format: Format) -> Result<(), Fai
     })
 }
 
+/// The work fails if the source has enabled authentication, and the command has no login for it.
+async fn work_and_close(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
+    let Err(fault) = Box::pin(work(sides, task, format)).await else { return Ok(()) };
+    if !matches!(fault.kind, Kind::Unreachable | Kind::Differs)
+        && sides.state().await.is_ok()
+        && let Err(unclosed) = again(async || sides.close_if_protected().await).await
+    {
+        note(unclosed);
+    }
+    Err(fault)
+}
+
 async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
     again(async || sides.check().await).await?;
     match task {
@@ -64,6 +81,7 @@ async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
             if !fault.is(&Error::not_following()) {
                 return Err(fault);
             }
+            sides.target.forget_keeper();
             note("the cut-over is finished");
             Ok(())
         }
@@ -74,6 +92,7 @@ async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
         }
         Task::Finish { fences } => {
             let (equal, pause) = sides.cut_over(fences).await?;
+            sides.target.forget_keeper();
             print_equal(equal, Some(pause), format)
         }
     }
@@ -90,8 +109,13 @@ async fn follow(sides: &Sides, format: Format) -> Fault {
         Ok(INTERVAL)
     });
     let users = repeat(async || {
-        Ok(if sides.copy_changed_users().await? { SNAPSHOT_INTERVAL } else { INTERVAL })
+        let began = Instant::now();
+        let shortest = if sides.copy_changed_users().await? { INTERVAL } else { RIGHTS_INTERVAL };
+        let pause = (began.elapsed() * USERS_PAUSE_FACTOR).clamp(shortest, USERS_PAUSE_MAX);
+        let _ = timeout(pause, sides.closed.notified()).await;
+        Ok(Duration::ZERO)
     });
+    let closing = repeat(async || sides.close_if_protected().await.map(|()| CLOSING_INTERVAL));
     let lines = repeat(async || {
         let (of_source, state) = (sides.source.revision().await?, sides.state().await?);
         let lag = samples.add(Instant::now(), of_source, state.revision, state.compared_revision);
@@ -106,6 +130,7 @@ async fn follow(sides: &Sides, format: Format) -> Fault {
         fault = leases => fault,
         fault = compactions => fault,
         fault = users => fault,
+        fault = closing => fault,
         fault = lines => fault,
     }
 }

@@ -1,11 +1,13 @@
 //! The source and the new cluster, and the two calls that only the latter serves.
 
+use std::cell::Cell;
+
 use raft_server_etcd_client::methods::Method;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::HeaderResponse;
 use raft_server_store::etcd_types::follow::step::Action;
 use raft_server_store::etcd_types::follow::{Part, State, StateRequest, Step};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 use super::client::Client;
 use super::fault::{Fault, Kind};
@@ -16,11 +18,31 @@ const STEP: &Method<Part, HeaderResponse> = &Method::new("/raftserver.Follow/Ste
 pub(super) struct Sides {
     pub(super) source: Client,
     pub(super) target: Client,
+    /// A client of the source that does not log in.
+    pub(super) stranger: Client,
+    /// Whether the source refuses an invalid token even while authentication is disabled, as etcd 3.4 does.
+    pub(super) always_checks_tokens: Cell<bool>,
+    /// Users from before authentication was enabled must not arrive after the new cluster is closed.
+    pub(super) users_step: Mutex<()>,
+    /// Tells that the new cluster is closed, and waits for the users of the source.
+    pub(super) closed: Notify,
     /// The store keeps the parts of one step at a time.
-    pub(super) long_step: Mutex<()>,
+    long_step: Mutex<()>,
 }
 
 impl Sides {
+    pub(super) fn new(source: Client, target: Client) -> Self {
+        Self {
+            stranger: source.without_login(),
+            source,
+            target: target.with_keeper(),
+            always_checks_tokens: Cell::new(false),
+            users_step: Mutex::default(),
+            closed: Notify::new(),
+            long_step: Mutex::default(),
+        }
+    }
+
     /// The state of the new cluster, which must follow.
     pub(super) async fn state(&self) -> Result<State, Fault> {
         self.state_with(StateRequest::default()).await

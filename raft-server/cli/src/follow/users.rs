@@ -21,6 +21,7 @@ use raft_server_store::etcd_types::follow::step::Action;
 
 use super::client::Client;
 use super::fault::{Fault, Kind};
+use super::keeper::KEEPER;
 use super::sides::Sides;
 
 /// The users or roles that are read at a time.
@@ -39,13 +40,28 @@ pub(super) struct Rights {
 }
 
 impl Sides {
-    /// Copies them if the source reports a change. Returns whether it has.
+    /// Copies them if the source shows a change. Returns whether it counts changes, so that the look was cheap.
     pub(super) async fn copy_changed_users(&self) -> Result<bool, Fault> {
-        let Some(source) = status(&self.source).await? else { return Ok(false) };
-        if status(&self.target).await? == Some(source) {
+        let Some(source) = status(&self.source).await? else {
+            return self.copy_differing_users().await.map(|_| false);
+        };
+        let is_same = status(&self.target).await? == Some(source);
+        // A cluster that is closed may have the status of its source.
+        if !is_same || user_names(&self.target).await? == [KEEPER] {
+            self.copy_users().await?;
+        }
+        Ok(true)
+    }
+
+    /// Whether authentication is enabled at the source. The first question costs it no write, and counts as no failure
+    /// in its metrics.
+    pub(super) async fn source_is_protected(&self) -> Result<bool, Fault> {
+        if !self.always_checks_tokens.get() && self.stranger.ignores_tokens().await? {
             return Ok(false);
         }
-        self.copy_users().await.map(|()| true)
+        let is_protected = takes_logins(&self.stranger).await?;
+        self.always_checks_tokens.set(!is_protected);
+        Ok(is_protected)
     }
 
     /// Copies them if the source may have passwords that have changed unnoticed.
@@ -84,6 +100,11 @@ impl Sides {
             tokio::task::spawn_blocking(move || EtcdSnapshot::open(file.path(), drop)?.users());
         let users =
             read.await.map_err(|error| unusable(&error))?.map_err(|error| unusable(&error))?;
+        let _turn = self.users_step.lock().await;
+        if !users.is_enabled && self.source_is_protected().await? {
+            let message = "the source has enabled authentication since its snapshot";
+            return Err(Fault::new(Kind::Raced, message));
+        }
         self.step(Action::Users(users)).await
     }
 }
