@@ -15,7 +15,6 @@ use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::sorter::Sorter;
 use crate::access::LOCKED;
-use crate::etcd_types::ETCD_CLUSTER_VERSION;
 use crate::etcd_types::etcd::{KeyValue, UserAddOptions};
 use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Lease, Role, Status, User};
@@ -133,7 +132,7 @@ impl Export<'_> {
                 self.file.put(key.into(), position.encode())?;
             }
         }
-        self.file.put(schema::STORAGE_VERSION.into(), ETCD_CLUSTER_VERSION.into())?;
+        self.file.put(schema::STORAGE_VERSION.into(), schema::VERSION.into())?;
         self.file.end_bucket(schema::META)?;
         schema::OF_MEMBERS.into_iter().try_for_each(|name| self.file.end_bucket(name))?;
         Ok(Revision(status.indexed_after))

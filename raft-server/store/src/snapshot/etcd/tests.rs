@@ -177,7 +177,7 @@ fn imported_store_is_the_exported_one() {
 fn export_names_the_storage_version() {
     let mut store = TestStore::new();
     store.put("a", "1");
-    let record = b"storageVersion3.7.0";
+    let record = b"storageVersion3.6.0";
     assert!(exported(&store.reader()).windows(record.len()).any(|it| it == record));
 }
 
