@@ -17,7 +17,7 @@ fn peer(host: &str) -> Template {
 }
 
 #[test]
-fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
+fn new_member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
     let mut cluster = Cluster::new(2);
     let [ca, other] = ["ca", "other"].map(|name| Template::authority(name).self_signed().unwrap());
     std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
@@ -45,6 +45,27 @@ fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
     }
     cluster.until_logged(2, "native clients refuse this node");
     // That needs a leader, and the overview of the other member.
+    overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
+}
+
+#[test]
+fn members_with_data_start_although_each_allows_only_the_name_of_the_other() {
+    let mut cluster = Cluster::new(2);
+    let ca = Template::authority("ca").self_signed().unwrap();
+    std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
+    for (node, name) in [(1, "a"), (2, "b")] {
+        let issued = Template::new(name).names(&["127.0.0.1"]).signed_by(&ca).unwrap();
+        write_certificate(&cluster.path(&format!("node-{node}")), &issued);
+        cluster.configure(node, "peer_identity = 'address'\npeer_allowed_cn = ['a', 'b']\n");
+        cluster.start(node);
+    }
+    overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
+    cluster.kill_all();
+    for (node, other) in [(1, "['b']"), (2, "['a']")] {
+        cluster.reconfigure(node, "['a', 'b']", other);
+        cluster.start(node);
+    }
+    cluster.until_logged(1, "peers refuse this node at 127.0.0.1");
     overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
 }
 

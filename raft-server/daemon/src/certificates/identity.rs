@@ -5,6 +5,7 @@ use raft_transport_quic::tls::{self, PeerIdentity, PeerRules, TlsError, TlsIdent
 
 use super::second_library::OpenSsl;
 use crate::config::Config;
+use crate::data::node_record::NodeRecord;
 use crate::terminal::printable::one_line;
 
 /// With the words for which operators of etcd search.
@@ -38,7 +39,7 @@ pub enum IdentityError {
 }
 
 /// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files. Under etcd's
-/// rules, a member of a cluster of several refuses a certificate that peers with the same settings would refuse.
+/// rules, a new member of a cluster of several refuses a certificate that peers with the same settings would refuse.
 pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
     let Some(files) = config.tls.clone() else { return Ok(None) };
     let path = files.certificate.display().to_string();
@@ -53,8 +54,11 @@ pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
         let (cluster, node) = (config.cluster, config.node);
         return Err(IdentityError::NotOurs { cluster, node, path, holder: found });
     }
-    // A single member works with any certificate, and gets a warning.
-    match refusal_by_peers(config, loader.identity()).filter(|_| config.members.len() > 1) {
+    // The others get a warning. A single member works with any certificate. One that has data may have worked with this
+    // one: its peers may have other settings, and it is enough that one side can dial.
+    let is_new = || matches!(NodeRecord::read(&config.data_dir), Ok(None));
+    let refusal = refusal_by_peers(config, loader.identity());
+    match refusal.filter(|_| config.members.len() > 1 && is_new()) {
         Some(refusal) => Err(TlsError::Unusable(format!("{path}: {refusal}; {REMEDY}")).into()),
         None => Ok(Some(loader)),
     }
