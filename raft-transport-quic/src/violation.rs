@@ -46,8 +46,10 @@ pub(crate) fn close_violated(
     let Violation { code, reason } = violation;
     increment(&context.metrics.violations);
     if let Some(suppressed) = context.metrics.violation_log.allow() {
+        // One word, such as `Malformed`, which programs that read the log compare.
+        let name = format!("{code:?}");
         tracing::error!(
-            node = %context.own, peer = %context.peer, code = *code as u32, reason, suppressed,
+            node = %context.own, peer = %context.peer, code = %name, reason, suppressed,
             "closed the connection: the peer violated the protocol"
         );
     }

@@ -99,9 +99,9 @@ fn show(report: &mut Report, round: usize, elapsed: Duration, events: &[Event]) 
     let is_loss = |it: &&Event| it.1 == "client" && it.2["message"] == "connection lost";
     report.row(row![
         "kill" => round,
-        "first campaign" => roles.clone().find(|it| it.1 != "follower").map(|it| it.0),
-        "candidacies" => roles.clone().filter(|it| it.1 == "candidate").count(),
-        "elected" => roles.clone().rfind(|it| it.1 == "leader").map(|it| it.0),
+        "first campaign" => roles.clone().find(|it| it.1 != "Follower").map(|it| it.0),
+        "candidacies" => roles.clone().filter(|it| it.1 == "Candidate").count(),
+        "elected" => roles.clone().rfind(|it| it.1 == "Leader").map(|it| it.0),
         "client loses its connection" => events.iter().find(is_loss).map(|it| it.0),
         "write acknowledged" => elapsed.as_secs_f64() * 1e3,
     ]);

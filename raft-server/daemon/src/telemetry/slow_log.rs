@@ -68,8 +68,9 @@ fn write(report: &RequestReport, suppressed: u64) {
         key = report.key.as_ref().map(|key| String::from_utf8_lossy(key).into_owned()),
         failure = report.failure,
         suppressed,
-        // Alerts for etcd search for the last two words.
-        "slow {}, mostly in {}; request stats",
+        // Alerts for etcd search for these words.
+        kind = "request stats",
+        "slow {}, mostly in {}",
         report.method,
         longest.map_or("", Stage::name),
     );

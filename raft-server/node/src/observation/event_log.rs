@@ -1,9 +1,10 @@
 //! Log lines and counters for the events of the core.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::sync::Arc;
 
-use raft_core::{Event, LogIndex, Membership, NodeId, RoleCause, RoleKind, SendOutcome, Term};
+use raft_core::{Event, LogIndex, Membership, NodeId, RoleCause, RoleKind, Term};
 use tokio::time::Instant;
 
 use super::counters::Counters;
@@ -63,7 +64,7 @@ impl EventLog {
             Event::MessageRefused { from, kind, reason } => {
                 self.counters.messages_refused.add(1);
                 if let Some(suppressed) = self.refused_messages.permit(Instant::now()) {
-                    tracing::warn!(target: TARGET, %from, kind, reason = reason.to_string(), suppressed, "message refused");
+                    tracing::warn!(target: TARGET, %from, kind, reason = %name_of(&reason), suppressed, detail = reason.to_string(), "message refused");
                 }
             }
             Event::ApplyFailed { index, reason } => {
@@ -119,7 +120,7 @@ impl EventLog {
         if cause == RoleCause::StorageStalled {
             self.counters.storage_stalls.add(1);
             tracing::error!(
-                target: TARGET, %role, %term,
+                target: TARGET, role = %name_of(&role), %term,
                 "the disk of the log makes no progress: leadership or candidacy is given up"
             );
         }
@@ -129,7 +130,7 @@ impl EventLog {
             RoleKind::Follower | RoleKind::Candidate | RoleKind::Leader => Some(0),
         };
         if let Some(suppressed) = permitted {
-            tracing::info!(target: TARGET, %role, %term, cause = cause.to_string(), suppressed, "role changed");
+            tracing::info!(target: TARGET, role = %name_of(&role), %term, cause = %name_of(&cause), suppressed, "role changed");
         }
     }
 
@@ -152,11 +153,7 @@ fn record_snapshot(event: &Event) {
             tracing::info!(target: TARGET, %to, %last, "sending a snapshot")
         }
         Event::SnapshotSent { to, last, outcome } => {
-            let outcome = match outcome {
-                SendOutcome::Delivered => "delivered",
-                SendOutcome::Failed => "failed",
-            };
-            tracing::info!(target: TARGET, %to, %last, %outcome, "transfer of a snapshot ended");
+            tracing::info!(target: TARGET, %to, %last, outcome = %name_of(&outcome), "transfer of a snapshot ended");
         }
         Event::SnapshotInstalled { last, replaced, keeps_later_entries } => {
             tracing::info!(target: TARGET, %last, %replaced, keeps_later_entries, "snapshot installed");
@@ -182,12 +179,17 @@ fn log_membership(version: LogIndex, membership: &Membership) {
     );
 }
 
+/// The name of a variant without its fields, such as `PreCandidate`. Programs that read the log compare these words.
+fn name_of(variant: &impl Debug) -> String {
+    format!("{variant:?}").chars().take_while(char::is_ascii_alphanumeric).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::fmt::{self, Write as _};
     use std::sync::Mutex;
 
-    use raft_core::{ConfigError, LogId, MessageRefusal, TransferFailure};
+    use raft_core::{ConfigError, LogId, MessageRefusal, SendOutcome, TransferFailure};
     use tracing::field::{Field, Visit};
     use tracing::span;
 
@@ -267,10 +269,10 @@ mod tests {
                 Event::MessageRefused {
                     from: node,
                     kind: "append_entries",
-                    reason: MessageRefusal::WrongGroup,
+                    reason: MessageRefusal::WrongReceiver(NodeId(3)),
                 },
-                "WARN message refused: from=2 kind=\"append_entries\" reason=\"it belongs to another group\" \
-                 suppressed=0",
+                "WARN message refused: from=2 kind=\"append_entries\" reason=WrongReceiver suppressed=0 \
+                 detail=\"it is addressed to node 3\"",
             ),
             (
                 Event::ApplyFailed { index, reason: "full".to_owned() },
@@ -319,7 +321,7 @@ mod tests {
             (Event::SnapshotSending { to, last }, "INFO sending a snapshot: to=2 last=7@3"),
             (
                 Event::SnapshotSent { to, last, outcome },
-                "INFO transfer of a snapshot ended: to=2 last=7@3 outcome=delivered",
+                "INFO transfer of a snapshot ended: to=2 last=7@3 outcome=Delivered",
             ),
             (
                 Event::SnapshotInstalled { last, replaced, keeps_later_entries: true },
@@ -357,7 +359,7 @@ mod tests {
         assert!(lines[0].starts_with("ERROR the disk of the log makes no progress"), "{lines:?}");
         assert_eq!(
             lines[1],
-            "INFO role changed: role=follower term=3 cause=\"the disk makes no progress\" suppressed=0"
+            "INFO role changed: role=Follower term=3 cause=StorageStalled suppressed=0"
         );
     }
 }

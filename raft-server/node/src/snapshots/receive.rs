@@ -47,11 +47,11 @@ impl Snapshots {
     ) -> SnapshotResponse {
         let response = self.respond(from, offer).unwrap_or_else(SnapshotResponse::Refuse);
         let text = match &response {
-            SnapshotResponse::Receive { offset, .. } => format!("receiving from byte {offset}"),
-            SnapshotResponse::Complete => "already complete".to_owned(),
-            SnapshotResponse::Refuse(refusal) => format!("refused: {refusal}"),
+            SnapshotResponse::Receive { offset, .. } => format!("Receive from {offset}"),
+            SnapshotResponse::Complete => "Complete".to_owned(),
+            SnapshotResponse::Refuse(refusal) => format!("Refuse: {refusal}"),
         };
-        tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, response = text, "snapshot offered");
+        tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, response = %text, "snapshot offered");
         let (direction, term) = (TransferDirection::Receiving, offer.message.rpc.term());
         let offered = Offered { peer: from, direction, term, last_index: offer.last.index };
         if let SnapshotResponse::Refuse(refusal) = &response {

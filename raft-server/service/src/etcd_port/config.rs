@@ -18,13 +18,13 @@ pub enum Security {
     Plain,
 }
 
-/// The value of the setting `etcd_security`.
+/// The word in the log.
 impl fmt::Display for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Self::Tls(ClientCertificates::Required) => "mutual-tls",
-            Self::Tls(ClientCertificates::Optional) => "tls",
-            Self::Plain => "plain",
+            Self::Tls(ClientCertificates::Required) => "MutualTls",
+            Self::Tls(ClientCertificates::Optional) => "Tls",
+            Self::Plain => "Plain",
         })
     }
 }
