@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -39,8 +40,10 @@ impl LogFile {
             self.bytes = 0;
             let _ = self.rotate(rotation, now.duration_since(UNIX_EPOCH).unwrap_or_default());
         }
+        // Lost lines do not count. Otherwise a full disk would replace the rotated files with empty ones.
+        self.file.write_all(line)?;
         self.bytes += length;
-        self.file.write_all(line)
+        Ok(())
     }
 
     fn rotate(&mut self, rotation: LogRotation, now: Duration) -> io::Result<()> {
@@ -48,9 +51,11 @@ impl LogFile {
         while self.rotated_at(time).exists() {
             time += Duration::from_millis(1);
         }
+        // Lines name keys and users, so the new file is no more open than this one.
+        let mode = self.file.metadata()?.mode() & 0o777;
         // Somebody may have removed the file, so a new one is opened in any case.
         let renamed = fs::rename(&self.path, self.rotated_at(time));
-        self.file = File::options().append(true).create(true).open(&self.path)?;
+        self.file = File::options().append(true).create(true).mode(mode).open(&self.path)?;
         renamed?;
 
         let mut rotated = self.rotated_files()?;
@@ -135,5 +140,24 @@ mod tests {
         assert_eq!(files_after(Some(2), None), expected);
         assert_eq!(files_after(None, Some(DAY)), expected);
         assert_eq!(files_after(None, None).len(), 5);
+    }
+
+    #[test]
+    fn lost_lines_cause_no_rotation_and_a_private_file_stays_private() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.log");
+        File::options().append(true).create(true).mode(0o600).open(&path).unwrap();
+        let rotation = LogRotation { bytes_max: 1, files_max: None, age_max: None };
+        let mut file = LogFile::open(&path, Some(rotation)).unwrap();
+        let writable = std::mem::replace(&mut file.file, File::open(&path).unwrap());
+        for _ in 0..2 {
+            file.append(b"a", UNIX_EPOCH).unwrap_err();
+        }
+        file.file = writable;
+        for _ in 0..2 {
+            file.append(b"a", UNIX_EPOCH).unwrap();
+        }
+        assert_eq!(file.rotated_files().unwrap().len(), 1);
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o077, 0);
     }
 }
