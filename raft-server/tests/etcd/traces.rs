@@ -86,6 +86,7 @@ fn slow_lines(cluster: &Cluster, node: u64) -> Vec<Value> {
 fn until_all_are_logged(cluster: &Cluster, node: u64) {
     let is_complete = || {
         let lines = slow_lines(cluster, node);
+        assert!(lines.iter().all(|line| line["kind"] == "request stats"), "{lines:?}");
         let logged: u64 = lines.iter().map(|line| 1 + line["suppressed"].as_u64().unwrap()).sum();
         let metric = format!("raft_slow_requests_total {logged}\n");
         get_from(cluster, node, "/metrics").contains(&metric).then_some(())
