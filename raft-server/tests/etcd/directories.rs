@@ -133,6 +133,22 @@ fn node_that_created_member_is_reset_without_it_and_returns_with_it() {
 }
 
 #[test]
+fn data_that_etcd_writes_beside_the_mark_does_not_supersede_the_node() {
+    let mut members = Members::new(1);
+    let snap = members.path("m0.etcd/member/snap");
+    members.start(0, "");
+    members.put(0, "own");
+    members.kill(0);
+    fs::create_dir(&snap).unwrap();
+    fs::write(snap.join("db"), database("of etcd")).unwrap();
+    members.start(0, "");
+    assert!(members.refusal(0).contains("move `snap` and `wal` out of `member`"));
+    fs::remove_dir_all(&snap).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "own");
+}
+
+#[test]
 fn forced_member_continues_alone_once_and_the_flag_that_stays_splits_nothing() {
     const FORCE: &str = "--force-new-cluster";
     let mut members = Members::new(3);

@@ -19,8 +19,9 @@ use crate::recover::continue_alone;
 
 /// The time limit for the stores to close, before the node opens them.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
-const CHOICE: &str = "To continue with the node's data, move `member` out of that directory. To continue with the data \
-                      in `member`, move IDENTITY, log, store and snapshots out of it, on every member";
+/// Moving all of `member` would reset a node that has created it.
+const CHOICE: &str = "To continue with the node's data, move `snap` and `wal` out of `member`. To continue with the data \
+                      in `member`, move IDENTITY, log, store and snapshots out of the data directory, on every member";
 
 /// The flags that concern only the data directory.
 #[derive(Debug)]
@@ -130,7 +131,7 @@ impl Directory<'_> {
             return Ok(if imported == Imported::No { Change::Written } else { Change::Harmless });
         };
         let is_unmarked = recorded.mark.is_none();
-        Ok(if is_unmarked && data.is_restored() {
+        Ok(if (is_unmarked || recorded.database.is_none()) && data.is_restored() {
             Change::Superseded
         } else if is_unmarked
             && recorded.database.is_none()
@@ -248,8 +249,8 @@ fn change(recorded: &MemberDirectory, found: &MemberDirectory) -> Change {
     if recorded.is_still(found) {
         Change::Harmless
     } else if found.database.is_some() {
-        let was_written = has_same_mark && recorded.database.is_some();
-        if was_written { Change::Written } else { Change::Superseded }
+        // etcd begins an empty store where it finds none, and leaves the mark as it is.
+        if has_same_mark { Change::Written } else { Change::Superseded }
     } else if has_same_mark || found.mark.is_none() && !recorded.is_created_by_node() {
         Change::Harmless
     } else {
@@ -274,10 +275,10 @@ mod tests {
             (created, created, Change::Harmless),
             (created, missing, Change::Superseded),
             (created, of_etcd, Change::Superseded),
-            (created, marked, Change::Superseded),
+            (created, marked, Change::Written),
             (created, member(Some(4), None, None), Change::Superseded),
             (missing, missing, Change::Harmless),
-            (missing, of_etcd, Change::Superseded),
+            (missing, of_etcd, Change::Written),
             (of_etcd, missing, Change::Harmless),
             (of_etcd, member(None, Some(2), None), Change::Harmless),
             (of_etcd, marked, Change::Harmless),
