@@ -149,6 +149,22 @@ fn data_that_etcd_writes_beside_the_mark_does_not_supersede_the_node() {
 }
 
 #[test]
+fn restored_member_without_its_node_does_not_go_back_to_the_snapshot_unasked() {
+    let mut members = Members::new(1);
+    restore(&members, 0, 1, 77, &database("saved"));
+    members.start(0, "");
+    members.put(0, "later");
+    members.kill(0);
+    fs::create_dir(members.path("copy")).unwrap();
+    fs::rename(members.path("m0.etcd/member"), members.path("copy/member")).unwrap();
+    members.start(0, "--data-dir copy");
+    assert!(members.refusal(0).contains("is incomplete"));
+    fs::remove_file(members.path("copy/member/raft-server")).unwrap();
+    members.start(0, "--data-dir copy");
+    members.assert_value(0, "", "saved");
+}
+
+#[test]
 fn forced_member_continues_alone_once_and_the_flag_that_stays_splits_nothing() {
     const FORCE: &str = "--force-new-cluster";
     let mut members = Members::new(3);

@@ -169,15 +169,20 @@ impl Directory<'_> {
             )));
         };
         let data = self.etcd_data()?;
+        let own_mark = record.and_then(|it| it.member).and_then(|it| it.mark);
+        if found.mark.is_some() && found.mark != own_mark && data.is_restored() {
+            return Err(refusal(format!(
+                "`member` in {path} is incomplete: it has a restored snapshot, and the node that has the later writes \
+                 is not beside it. Copy the whole data directory. To go back to that snapshot, delete \
+                 member/raft-server"
+            )));
+        }
         let place = data.place(self.initial, self.flags.is_forced).map_err(|message| {
             let first = "Before an import, move IDENTITY, log, store and snapshots out of the data directory. ";
             refusal(format!("{}{message}", if record.is_some() { first } else { "" }))
         })?;
         let config = configure(place)?;
         self.set_aside(record)?;
-        if data.is_restored() {
-            write_mark(self.path, fastrand::u64(..))?;
-        }
         let summary = import_member(&config, content_hash)?;
         wait_until_closed(self.path, CLOSING_TIME_MAX);
         self.notes.push(format!(
@@ -186,7 +191,8 @@ impl Directory<'_> {
             summary.revision.get(),
             config.members.len()
         ));
-        Ok(())
+        // The mark follows the import, so that it never lacks its node.
+        self.record()?.map_or(Ok(()), |record| self.keeps(&record, found).map(drop))
     }
 
     /// The flag acts once. etcd repeats it at each start, and so splits a cluster that has grown again.
