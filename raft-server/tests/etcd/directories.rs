@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use prost::encoding::{bytes as bytes_field, uint64};
+use raft_server_daemon::data::node_record::NodeRecord;
 use serde_json::{Value, json};
 
 use super::flags::Members;
@@ -98,6 +99,9 @@ fn each_restore_of_one_snapshot_counts_and_deleting_it_discards_nothing() {
     }
     assert_eq!(count(&members.path("m0.etcd/superseded")), 2);
     members.put(0, "last");
+    members.kill(0);
+    // As release 0.1.2 rewrites it.
+    NodeRecord::update(&members.path("m0.etcd"), |record| record.member = None).unwrap();
     members.start(0, "");
     members.assert_value(0, "", "last");
     members.kill(0);

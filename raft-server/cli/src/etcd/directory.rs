@@ -121,7 +121,12 @@ impl Directory<'_> {
     ) -> Result<Change, Failure> {
         let data = self.etcd_data()?;
         let Some(recorded) = record.member else {
-            let imported = data.was_imported_by(record, self.initial);
+            // Release 0.1.2 drops `member` from a record that it rewrites.
+            let imported = if found.mark.is_some() && data.is_restored() {
+                Imported::Unknown
+            } else {
+                data.was_imported_by(record, self.initial)
+            };
             if imported == Imported::Unknown {
                 self.notes.push(format!(
                     "`member` in {} counts as the data from before the import, and is not served. {CHOICE}",

@@ -35,8 +35,6 @@ const ADDRESSES: &str = "addresses";
 const MEMBER: &str = "member_directory";
 /// The fact that the last start had `--force-new-cluster`.
 const FORCED: &str = "forced";
-/// The numbers of revisions that the manual tells an import to skip.
-const USUAL_SKIPS: [u64; 2] = [0, 1_000_000_000];
 /// Held while a running node changes its record.
 static UPDATE: Mutex<()> = Mutex::new(());
 
@@ -144,7 +142,10 @@ impl NodeRecord {
     #[must_use]
     pub fn is_import_of(&self, hash: &[u8]) -> bool {
         let fingerprint = |skipped| Some(imported_fingerprint(&self.addresses, skipped, hash));
-        USUAL_SKIPS.map(fingerprint).contains(&self.bootstrap)
+        // The number of skipped revisions is not recorded. Operators choose round ones.
+        let decimal = (0..17).flat_map(|zeros| (0..100).map(move |it| it * 10_u64.pow(zeros)));
+        let binary = (0..u64::BITS).map(|zeros| 1_u64 << zeros);
+        decimal.chain(binary).any(|skipped| fingerprint(skipped) == self.bootstrap)
     }
 
     /// What the peers compare: nodes that were bootstrapped with different memberships, or of which
@@ -284,6 +285,15 @@ mod tests {
         for record in [record(), recovered] {
             record.write(directory.path()).unwrap();
             assert_eq!(NodeRecord::read(directory.path()).unwrap(), Some(record));
+        }
+    }
+
+    #[test]
+    fn imported_file_is_recognized_with_any_round_number_of_skipped_revisions() {
+        for skipped in [0, 1000, 25_000_000, 1_000_000_000, 1 << 32] {
+            let bootstrap = Some(imported_fingerprint(&[], skipped, b"file"));
+            let record = NodeRecord { bootstrap, ..record() };
+            assert!(record.is_import_of(b"file") && !record.is_import_of(b"other"), "{skipped}");
         }
     }
 
