@@ -87,7 +87,7 @@ impl EtcdAccess {
             endpoints.extend(listed.map(str::to_owned));
         }
         // Like etcdctl, a command for `http://` URLs is not hindered by the certificates in the environment.
-        if !endpoints.iter().any(|text| text.starts_with("http://")) {
+        if endpoints.is_empty() || !endpoints.iter().all(|text| text.starts_with("http://")) {
             let files = [(&mut cacert, "CACERT"), (&mut cert, "CERT"), (&mut key, "KEY")];
             for (file, name) in files.into_iter().filter(|(file, _)| file.is_none()) {
                 *file = variable(&format!("ETCDCTL_{name}")).map(PathBuf::from);
@@ -98,12 +98,16 @@ impl EtcdAccess {
             if cacert.is_none() && login.is_none() {
                 return Ok(None);
             }
+            if variable("ETCDCTL_DISCOVERY_SRV").is_some() {
+                return Err("ETCDCTL_DISCOVERY_SRV is not supported: set --endpoints".to_owned());
+            }
             endpoints.push(DEFAULT_ENDPOINT.to_owned());
         }
         if cert.is_some() != key.is_some() {
             return Err("a certificate needs its key: set both --cert and --key, or neither".into());
         }
-        let scheme = if cacert.is_some() || cert.is_some() { "https" } else { "http" };
+        let wants_tls = cacert.is_some() || cert.is_some() || asks_for_tls(variable);
+        let scheme = if wants_tls { "https" } else { "http" };
         let parsed = endpoints.iter().map(|text| url(text, scheme));
         let parsed: Vec<Url> = parsed.collect::<Result<_, _>>()?;
         let urls: Vec<String> = parsed.iter().map(Url::to_string).collect();
@@ -116,6 +120,15 @@ impl EtcdAccess {
         let dialler = Endpoints::new("--endpoints", parsed, cacert, cert.zip(key))?;
         Ok(Some(Self { urls, has_tls, dialler, login }))
     }
+}
+
+/// Whether etcdctl would use TLS although it has no certificates.
+fn asks_for_tls(variable: &impl Fn(&str) -> Option<String>) -> bool {
+    let is_true = |name: &str| {
+        variable(name).map(|value| matches!(&*value.to_ascii_lowercase(), "1" | "t" | "true"))
+    };
+    is_true("ETCDCTL_INSECURE_TRANSPORT") == Some(false)
+        || is_true("ETCDCTL_INSECURE_SKIP_TLS_VERIFY") == Some(true)
 }
 
 /// An endpoint without a scheme gets this one.
@@ -163,6 +176,11 @@ mod tests {
             (access("https://a:1", None, &[]), "set --cacert"),
             (access("a:1", None, &[("CERT", "a.pem")]), "--cert and --key"),
             (access("a:1", None, &[("CACERT", "missing.pem")]), "missing.pem"),
+            // etcdctl would not send the password in plain text, or to this machine.
+            (access("a:1 http://b:2", Some("u:p"), &[("CACERT", "a.pem")]), "use one kind"),
+            (access("a:1", Some("u:p"), &[("INSECURE_TRANSPORT", "false")]), "set --cacert"),
+            (access("a:1", Some("u:p"), &[("INSECURE_SKIP_TLS_VERIFY", "1")]), "set --cacert"),
+            (access("", Some("u:p"), &[("DISCOVERY_SRV", "example.org")]), "set --endpoints"),
             (access("unix://a:1", None, &[]), "http://HOST:PORT"),
         ] {
             assert!(refusal.contains(remedy), "{refusal}");
