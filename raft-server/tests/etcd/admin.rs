@@ -59,6 +59,9 @@ fn commands_reach_every_member_from_one_url_and_work_without_a_leader() {
     let status = until_blocking(of_both, || read().to_string());
     assert_eq!(status.as_array().unwrap().len(), 2, "{status}");
     assert_eq!(status[0]["endpoint"], url);
+    // Without TLS, a password goes only to the endpoints.
+    let line = format!("ETCDCTL_ENDPOINTS={url} ETCDCTL_USER=root:root status -o json");
+    assert_eq!(until(&members, &line, 0, "").json().as_array().unwrap().len(), 1);
 
     members.kill(1);
     let at = format!("--endpoints {}", url.trim_start_matches("http://"));

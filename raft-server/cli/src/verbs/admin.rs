@@ -53,8 +53,10 @@ impl AdminArgs {
             return Ok(Admin::native(&self.cluster)?.0);
         };
         let endpoints = access.urls.clone();
+        // Only TLS proves that an advertised URL leads to a member. The default one names the machine of this command.
+        let names_nodes = connection.names_nodes() || (access.login.is_some() && !access.has_tls);
         let ports = Ports::Etcd(Arc::new(EtcdPorts::new(access, connection.timeout()?)));
-        Ok(Admin { endpoints, names_nodes: connection.names_nodes(), ports })
+        Ok(Admin { endpoints, names_nodes, ports })
     }
 }
 
