@@ -208,16 +208,17 @@ fn password_that_has_changed_since_the_snapshot_is_carried() {
 /// The open watch of the command goes on delivering, with or without a login.
 #[test]
 fn new_cluster_is_closed_before_it_gets_a_write_that_the_source_protects() {
-    for has_login in [true, false] {
+    for password in [Some("root"), Some("wrong"), None] {
         let moving = Move::of(Nodes::started(1));
         let Move { source, target } = &moving;
-        let file = source.cluster.path("password");
-        std::fs::write(&file, "root").unwrap();
-        let file = file.display();
+        let path = source.cluster.path("password");
+        std::fs::write(&path, password.unwrap_or_default()).unwrap();
+        let file = path.display();
         let login = format!(
             "--from-user root --from-password-file {file} --to-user root --to-password-file {file}"
         );
-        let flags = if has_login { format!("--follow {login}") } else { "--follow".to_owned() };
+        let flags =
+            if password.is_some() { format!("--follow {login}") } else { "--follow".to_owned() };
         let follower = moving.start(&flags);
         put(source, "public", "1");
         follower.until_printed("compared up to 2");
@@ -227,11 +228,13 @@ fn new_cluster_is_closed_before_it_gets_a_write_that_the_source_protects() {
         let root = json!({ "name": "root", "password": "root" });
         source.enable_with_root(&root);
         source.ok_as(1, &source.log_in("root"), "kv/put", &secret);
-        if has_login {
+        if password == Some("root") {
             moving.until_target("auth/authenticate", &root, |it| it["token"].is_string());
             follower.until_printed("revision 3 of 3");
         } else {
-            follower.finish().expect(1, &["name a user with the role root"]);
+            let remedy = password.map_or("name a user with the role root", |_| "password in");
+            follower.finish().expect(1, &[remedy]);
+            std::fs::write(&path, "root").unwrap();
         }
         let refusal = target.post(1, "kv/range", &all_keys()).1.to_string();
         assert!(refusal.contains("user name is empty"), "{refusal}");

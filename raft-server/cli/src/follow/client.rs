@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::endpoints::Endpoints;
 use super::fault::{Fault, Kind};
-use super::keeper::{KEEPER, Keeper};
+use super::keeper::{KEEPER, Keeper, SECOND_KEEPER};
 use super::responses::Responses;
 use super::stalls::Stalls;
 
@@ -73,12 +73,12 @@ impl Client {
         Self { keeper: Some(Keeper::of(&self.endpoints.url(0).to_string())), ..self }
     }
 
-    /// A password with which this client can log in as [`KEEPER`].
-    pub(super) fn password_of_keeper(&self) -> Result<String, Fault> {
-        match self.password()?.filter(|password| !password.is_empty()) {
-            Some(password) => Ok(password),
-            None => self.keeper.as_ref().expect("only the new cluster is closed").choose_password(),
-        }
+    /// The users and passwords with which this client can log in at a cluster that is closed.
+    pub(super) fn keepers(&self) -> Result<Vec<(&'static str, String)>, Fault> {
+        let keeper = self.keeper.as_ref().expect("only the new cluster is closed");
+        let mut keepers = vec![(KEEPER, keeper.choose_password()?)];
+        keepers.extend(self.password()?.filter(|it| !it.is_empty()).map(|it| (SECOND_KEEPER, it)));
+        Ok(keepers)
     }
 
     pub(super) fn forget_keeper(&self) {
@@ -224,7 +224,8 @@ impl Client {
             (self.login.as_ref().map(|(name, _)| name.as_str()), self.password()?);
         let mut logins: Vec<_> = name.zip(password.clone()).into_iter().collect();
         if let Some(keeper) = &self.keeper {
-            logins.extend(password.into_iter().chain(keeper.password()).map(|it| (KEEPER, it)));
+            logins.extend(keeper.password().map(|it| (KEEPER, it)));
+            logins.extend(password.map(|it| (SECOND_KEEPER, it)));
             // Another command may have delivered the users since the first attempt.
             let first = logins.first().filter(|(name, _)| *name != KEEPER).cloned();
             logins.extend(first);

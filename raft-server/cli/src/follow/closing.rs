@@ -1,7 +1,7 @@
 //! Closes the new cluster when its source enables authentication.
 //!
 //! The users of the source come from a snapshot, which takes time and needs a login. Those that the new cluster has
-//! may be out of date, or lack `root`. So it gets a single user, with which the command delivers the others.
+//! may be out of date, or lack `root`. So it gets its own users, with which the command delivers the others.
 
 use raft_server_daemon::terminal::stderr::note;
 use raft_server_store::access::ROOT;
@@ -10,7 +10,6 @@ use raft_server_store::etcd_types::follow::step::Action;
 use raft_server_store::etcd_types::store::User;
 
 use super::fault::{Fault, Kind};
-use super::keeper::KEEPER;
 use super::sides::Sides;
 use super::users::status;
 
@@ -33,16 +32,18 @@ impl Sides {
 
     async fn close(&self) -> Result<(), Fault> {
         let _turn = self.users_step.lock().await;
-        // With the same revision, every later snapshot of the source replaces this user.
+        // With the same revision, every later snapshot of the source replaces these users.
         let Some(revision) = self.open_revision().await? else { return Ok(()) };
-        note(format_args!(
-            "the source has enabled authentication: closing the new cluster to all but the user {KEEPER}, until it \
-             has the users of the source"
-        ));
-        let password_hash = bcrypt::hash(self.target.password_of_keeper()?, COST)
-            .map_err(|error| Fault::new(Kind::Lasting, error))?;
-        let (name, roles) = (KEEPER.to_owned(), vec![ROOT.to_owned()]);
-        let users = vec![User { name, password_hash, roles, generation: 0 }];
+        note(
+            "the source has enabled authentication: closing the new cluster until it has the users of the source",
+        );
+        let mut users = Vec::new();
+        for (name, password) in self.target.keepers()? {
+            let password_hash =
+                bcrypt::hash(password, COST).map_err(|error| Fault::new(Kind::Lasting, error))?;
+            let (name, roles) = (name.to_owned(), vec![ROOT.to_owned()]);
+            users.push(User { name, password_hash, roles, generation: 0 });
+        }
         let users = Users { is_enabled: true, revision, users, roles: Vec::new() };
         self.step(Action::Users(users)).await?;
         if self.open_revision().await?.is_some() {

@@ -1,6 +1,7 @@
-//! The only user of a new cluster that is closed until it has the users of its source.
+//! The users of a new cluster that is closed until it has the users of its source.
 //!
-//! Its password is that of `--to-password-file`. Without that flag it is random, and kept in a file for a later command.
+//! One has a random password, which is kept in a file for a later command. The other has that of `--to-password-file`.
+//! Neither is enough alone: the file may be lost, and a wrong password gets corrected.
 
 use std::cell::OnceCell;
 use std::io::{self, Write};
@@ -13,10 +14,12 @@ use ring::rand::{SystemRandom, generate};
 
 use super::fault::{Fault, Kind};
 
-/// The name of the user.
+/// The user with the random password.
 pub(super) const KEEPER: &str = "raft-server-import";
+/// The user with the password of `--to-password-file`.
+pub(super) const SECOND_KEEPER: &str = "raft-server-import-2";
 
-/// The random password of that user.
+/// The password of [`KEEPER`].
 pub(super) struct Keeper {
     file: PathBuf,
     /// Set if the file cannot be written.
@@ -54,7 +57,7 @@ impl Keeper {
         let reason = written.map_or_else(|error| error.to_string(), |()| "it is gone".to_owned());
         note(format_args!(
             "{file} (TMPDIR) cannot keep the password of the user {KEEPER}: {reason}. If this command ends before it \
-             has copied the users, begin again with a new snapshot"
+             has copied the users, you may have to begin again with a new snapshot"
         ));
         Ok(self.unstored.get_or_init(|| fresh).clone())
     }

@@ -21,7 +21,7 @@ use raft_server_store::etcd_types::follow::step::Action;
 
 use super::client::Client;
 use super::fault::{Fault, Kind};
-use super::keeper::KEEPER;
+use super::keeper::{KEEPER, SECOND_KEEPER};
 use super::sides::Sides;
 
 /// The users or roles that are read at a time.
@@ -47,7 +47,8 @@ impl Sides {
         };
         let is_same = status(&self.target).await? == Some(source);
         // A cluster that is closed may have the status of its source.
-        if !is_same || user_names(&self.target).await? == [KEEPER] {
+        let is_closed = |names: Vec<String>| names == [KEEPER] || names == [KEEPER, SECOND_KEEPER];
+        if !is_same || is_closed(user_names(&self.target).await?) {
             self.copy_users().await?;
         }
         Ok(true)
