@@ -73,12 +73,8 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     if let Some(adjust) = adjust_port {
         adjust(&mut api);
     }
-    let (clients, etcd) = match open_ports(
-        config,
-        (api, etcd_files.certificate.clone()),
-        (&node, reader),
-        &watched,
-    ) {
+    let certificate = etcd_files.certificate.clone();
+    let (clients, etcd) = match open_ports(config, (api, certificate), (&node, reader), &watched) {
         Ok(ports) => ports,
         Err(failure) => {
             node.shutdown().await;
