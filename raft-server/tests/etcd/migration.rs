@@ -67,6 +67,25 @@ fn only_root_saves_a_snapshot_and_a_new_cluster_continues_from_it() {
     assert!(term.as_str().unwrap().parse::<u64>().unwrap() > 1 << 40, "{term} is below the floor");
 }
 
+/// etcd 3.6 does not start on a later storage version.
+#[test]
+fn only_a_cluster_that_began_empty_with_an_identity_saves_the_newest_storage_version() {
+    let saved = |nodes: &Nodes, version: &str| {
+        nodes.put(1, "a", "1");
+        let (file, record) = (save(nodes, ""), format!("storageVersion{version}"));
+        assert!(file.windows(record.len()).any(|it| it == record.as_bytes()), "no {record}");
+        file
+    };
+    let (founded, mut imported) = (Nodes::started(1), Nodes::new(1, PLAIN));
+    let path = founded.cluster.path("etcd.db");
+    std::fs::write(&path, saved(&founded, "3.7.0")).unwrap();
+    import(&imported, &path).success();
+    imported.start(1);
+    saved(&imported, "3.6.0");
+    // Its log is like one of release 0.1.2.
+    saved(&Nodes::started_with(1, "allow_rollback = true\n"), "3.6.0");
+}
+
 #[test]
 fn clients_that_leave_free_their_places_and_their_files() {
     let nodes = Nodes::started(1);

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
+use raft_server_node::Origin;
 use raft_server_store::access::{Denied, Grants};
 use raft_server_store::etcd_types::etcd::{Empty, SnapshotResponse};
-use raft_server_store::etcd_types::{Code, Error};
+use raft_server_store::etcd_types::{Code, ETCD_CLUSTER_VERSION, Error};
 use raft_server_store::{EtcdSnapshotError, ExportedFile, Waiting};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -21,6 +22,9 @@ const TARGET: &str = "raft_server::kv::services::snapshots";
 
 /// How long a file is kept for a client that receives nothing.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The storage version on which every release of etcd starts. Those before 3.6 ignore it.
+const EARLIEST_VERSION: &str = "3.6.0";
 
 type Parts = mpsc::Sender<SnapshotResponse>;
 
@@ -76,14 +80,21 @@ impl Services {
         self.permit(caller, may_save).await
     }
 
+    /// etcd refuses a storage version above its own, and a rollback needs it to start. So only a cluster that is known
+    /// to have begun empty names the newest one. A cluster that release 0.1.2 has served records no such origin.
+    fn version_of_snapshots(&self) -> &'static str {
+        let origin = Origin::read(&self.0.node.committed_membership());
+        if origin == Some(Origin::EMPTY) { ETCD_CLUSTER_VERSION } else { EARLIEST_VERSION }
+    }
+
     async fn write_snapshot(&self, parts: &Parts) -> Result<ExportedFile, Error> {
         let space = self.0.config.space.as_ref();
         // Just above the reserve, the next flush would stop all writes.
         let reserve_bytes = space.map_or(0, |space| space.report().reserve_bytes.saturating_mul(2));
         let (reader, waiting) = (self.0.reader.clone(), Waiting::default());
-        let observed = waiting.clone();
+        let (version, observed) = (self.version_of_snapshots(), waiting.clone());
         let mut written =
-            pin!(self.0.threads.block_on(move || reader.export(reserve_bytes, &observed)));
+            pin!(self.0.threads.block_on(move || reader.export(version, reserve_bytes, &observed)));
         let written = tokio::select! {
             file = &mut written => file,
             () = parts.closed() => {

@@ -63,9 +63,15 @@ impl ExportedFile {
 
 impl KvReader {
     /// Writes the newest state to a file beside the database, and leaves `reserve_bytes` of the disk free. It reads
-    /// the whole store. No later compaction frees space meanwhile.
+    /// the whole store. No later compaction frees space meanwhile. The file names `version` as its storage version, and
+    /// is otherwise the same for all.
     #[doc(hidden)]
-    pub fn export(&self, reserve_bytes: u64, waiting: &Waiting) -> Result<ExportedFile, Error> {
+    pub fn export(
+        &self,
+        version: &str,
+        reserve_bytes: u64,
+        waiting: &Waiting,
+    ) -> Result<ExportedFile, Error> {
         let database = self.database();
         let directory = database.directory().new_scratch();
         let path = directory.path();
@@ -82,7 +88,7 @@ impl KvReader {
         let file = BoltWriter::new(create("snapshot")?)?;
         let mut export =
             Export { database: &database, snapshot: &snapshot, state, waiting, file, last: None };
-        let indexed_after = export.write_tables()?;
+        let indexed_after = export.write_tables(version)?;
         let unindexed = indexed_after.max(state.compact_revision.previous());
         export.write_versions(unindexed, Sorter::new(create("versions")?))?;
         export.write_changes(unindexed, &held)?;
@@ -105,7 +111,7 @@ struct Export<'a> {
 
 impl Export<'_> {
     /// Writes all buckets but that of the keys. Returns the revision after which the changes are in their index.
-    fn write_tables(&mut self) -> Result<Revision, Error> {
+    fn write_tables(&mut self, version: &str) -> Result<Revision, Error> {
         self.copy_table(LEASE, schema::LEASES, |lease: Lease| {
             // One that has begun to end gets the shortest time, after which etcd deletes its other keys.
             let ttl = if lease.ending_from.is_some() { 1 } else { lease.ttl };
@@ -132,7 +138,7 @@ impl Export<'_> {
                 self.file.put(key.into(), position.encode())?;
             }
         }
-        self.file.put(schema::STORAGE_VERSION.into(), schema::VERSION.into())?;
+        self.file.put(schema::STORAGE_VERSION.into(), version.into())?;
         self.file.end_bucket(schema::META)?;
         schema::OF_MEMBERS.into_iter().try_for_each(|name| self.file.end_bucket(name))?;
         Ok(Revision(status.indexed_after))

@@ -31,8 +31,6 @@ pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 /// It sorts after those of the compactions.
 pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
-/// The earliest one, whose schema an export has. etcd refuses a version above its own, and a rollback needs it to start.
-pub(super) const VERSION: &str = "3.6.0";
 /// In `meta`: the index of the last entry of etcd's log that the database contains.
 pub(super) const APPLIED: &[u8] = b"consistent_index";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";

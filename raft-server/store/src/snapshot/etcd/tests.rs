@@ -93,7 +93,8 @@ fn auth_change(rng: &mut Rng) -> Change {
 }
 
 fn exported(reader: &KvReader) -> Vec<u8> {
-    let (mut file, mut bytes) = (reader.export(0, &Waiting::default()).unwrap(), Vec::new());
+    let (mut file, mut bytes) =
+        (reader.export("3.6.0", 0, &Waiting::default()).unwrap(), Vec::new());
     while let Some((part, _)) = file.next_part().unwrap() {
         bytes.extend_from_slice(&part);
     }
@@ -192,12 +193,15 @@ fn export_that_ends_in_any_way_leaves_no_files() {
     let mut store = TestStore::new();
     store.put("a", "1");
     let (reader, waiting) = (store.reader(), Waiting::default());
-    let file = reader.export(0, &waiting).unwrap();
+    let file = reader.export("3.6.0", 0, &waiting).unwrap();
     assert_eq!(temporary_directories(&reader), 1);
     drop(file);
-    assert!(matches!(reader.export(u64::MAX, &waiting), Err(EtcdSnapshotError::NoSpace { .. })));
+    assert!(matches!(
+        reader.export("3.6.0", u64::MAX, &waiting),
+        Err(EtcdSnapshotError::NoSpace { .. })
+    ));
     waiting.end();
-    assert!(matches!(reader.export(0, &waiting), Err(EtcdSnapshotError::Abandoned)));
+    assert!(matches!(reader.export("3.6.0", 0, &waiting), Err(EtcdSnapshotError::Abandoned)));
     assert_eq!(temporary_directories(&reader), 0);
 }
 
