@@ -8,7 +8,7 @@ use super::migration::save;
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::{until_blocking, until_true};
-use crate::process::program::Running;
+use crate::process::program::{Running, copy_directory};
 
 struct Move {
     source: Nodes,
@@ -243,6 +243,47 @@ fn new_cluster_is_closed_before_it_gets_a_write_that_the_source_protects() {
         assert_eq!(watch.next()["result"]["canceled"], true);
         assert_eq!(target.ok_as(1, &target.log_in("root"), "kv/range", &secret)["count"], "1");
     }
+}
+
+/// Follows a source to revision 4. It returns to revision 2, and has so many other writes before it is reached again.
+fn follow_restored_source(writes: usize, reason: &str) {
+    let mut source = Nodes::started(1);
+    let data = source.cluster.data_dir(1);
+    let [backup, restored] = ["backup", "restored"].map(|it| source.cluster.path(it));
+    put(&source, "a", "1");
+    source.cluster.terminate(1);
+    copy_directory(&data, &backup);
+    source.start(1);
+    for _ in 0..writes {
+        put(&source, "z", "other");
+    }
+    source.cluster.terminate(1);
+    std::fs::rename(&data, &restored).unwrap();
+    std::fs::rename(&backup, &data).unwrap();
+    source.start(1);
+
+    let mut moving = Move::of(source);
+    let follower = moving.start("--follow");
+    for value in ["1", "2"] {
+        put(&moving.source, "z", value);
+    }
+    follower.until_printed("compared up to 4");
+    moving.source.cluster.terminate(1);
+    std::fs::rename(&data, &backup).unwrap();
+    std::fs::rename(&restored, &data).unwrap();
+    moving.source.start(1);
+    follower.finish().expect(1, &["differ at revision 4", reason]);
+}
+
+#[test]
+fn source_that_is_restored_to_a_lower_revision_ends_the_command() {
+    follow_restored_source(0, "the source is at revision 2");
+}
+
+/// Its next event continues the history of the key, as far as the numbers show.
+#[test]
+fn restored_source_that_has_used_the_revisions_again_ends_the_command() {
+    follow_restored_source(3, "first at the key \"z\"");
 }
 
 #[test]

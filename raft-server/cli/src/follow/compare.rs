@@ -35,10 +35,7 @@ impl Sides {
             let message = "--from names a cluster that follows another one: name the source there";
             return Err(Fault::new(Kind::Lasting, message));
         }
-        let of_source = self.source.revision().await?;
-        if of_source < revision {
-            return Err(differs(revision, format!("since the source is at revision {of_source}")));
-        }
+        self.source_revision_from(revision).await?;
         let compared = async {
             self.compare_counts(revision).await?;
             self.compare_page(&ZERO, FIRST_PAGE_KEYS, revision).await.map(drop)
@@ -47,6 +44,25 @@ impl Sides {
             // The copy finds out whether it was overtaken.
             Err(Fault { kind: Kind::Compacted(_), .. }) => Ok(()),
             compared => compared,
+        }
+    }
+
+    /// The newest revision of the source, which must not be below one that the new cluster had before the call.
+    pub(super) async fn source_revision_from(&self, revision: i64) -> Result<i64, Fault> {
+        let of_source = self.source.revision().await?;
+        if of_source >= revision {
+            return Ok(of_source);
+        }
+        let how = format!("since the source is at revision {of_source}, as after a restore");
+        self.noting_difference(Err(differs(revision, how))).await
+    }
+
+    /// Checks that the source still has a revision that was copied from it. A restored one may have used it again.
+    pub(super) async fn compare_copied(&self, revision: i64) -> Result<(), Fault> {
+        self.source_revision_from(revision).await?;
+        match self.compare_events(revision - 1, revision).await {
+            Err(Fault { kind: Kind::Compacted(_), .. }) => Ok(()),
+            compared => self.noting_difference(compared).await,
         }
     }
 

@@ -51,7 +51,8 @@ impl Sides {
     /// Copies what the source has now, and compares the keys.
     pub(super) async fn catch_up(&self, extent: Extent, ttls: Ttls) -> Result<Seen, Fault> {
         let rights = self.copy_differing_users().await?;
-        self.copy_revisions(self.source.revision().await?).await?;
+        let reached = self.state().await?.revision;
+        self.copy_revisions(self.source_revision_from(reached).await?).await?;
         let (revision, leases) = tokio::try_join!(self.compare(extent), self.copy_leases(ttls))?;
         Ok(Seen { revision, leases, rights })
     }

@@ -101,7 +101,15 @@ async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
 /// Each part goes on while another one waits or fails.
 async fn follow(sides: &Sides, format: Format) -> Fault {
     let (mut compacted, mut samples, mut shown) = (1, Samples::default(), None);
-    let revisions = repeat(async || sides.copy_revisions(i64::MAX).await.map(|()| SECOND));
+    let mut first = None;
+    let revisions = repeat(async || {
+        // A restore of the source ends the watch.
+        let reached = sides.state().await?.revision;
+        if reached > *first.get_or_insert(reached) {
+            sides.compare_copied(reached).await?;
+        }
+        sides.copy_revisions(i64::MAX).await.map(|()| SECOND)
+    });
     let comparisons = repeat(async || sides.compare(Extent::Changes).await.map(|_| INTERVAL));
     let leases = repeat(async || sides.copy_leases(Ttls::OfNew).await.map(|_| INTERVAL));
     let compactions = repeat(async || {
@@ -118,6 +126,9 @@ async fn follow(sides: &Sides, format: Format) -> Fault {
     let closing = repeat(async || sides.close_if_protected().await.map(|()| CLOSING_INTERVAL));
     let lines = repeat(async || {
         let (of_source, state) = (sides.source.revision().await?, sides.state().await?);
+        if of_source < state.revision {
+            sides.source_revision_from(state.revision).await?;
+        }
         let lag = samples.add(Instant::now(), of_source, state.revision, state.compared_revision);
         if shown.replace(lag) != Some(lag) {
             print(&json!(lag), &lag.to_string(), format)?;
