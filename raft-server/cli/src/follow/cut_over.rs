@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client::Client;
 use super::compare::Extent;
-use super::fault::{Fault, Kind, again};
+use super::fault::{Fault, Kind, again, again_unless_silent};
 use super::leases::{Leases, Ttls};
 use super::sides::Sides;
 use super::users::Rights;
@@ -102,9 +102,13 @@ impl Sides {
              would permit them again",
         );
         let (member, mut may_be_finished) = (fastrand::u64(FENCE_MEMBERS), false);
+        // The next run waits for a slow member before its fence, while clients can write.
+        self.source.stalls.end_patience();
+        self.target.stalls.end_patience();
         let finished = async {
             self.fence(AlarmAction::Activate, member).await?;
-            again(async || self.finish(Duration::ZERO, &mut may_be_finished).await).await
+            again_unless_silent(async || self.finish(Duration::ZERO, &mut may_be_finished).await)
+                .await
         };
         let fault = match finished.await {
             Ok(equal) => return Ok(equal),

@@ -131,3 +131,33 @@ pub(super) async fn again<T>(mut work: impl AsyncFnMut() -> Result<T, Fault>) ->
     }
     work().await
 }
+
+/// The same for work that others wait for. It is not repeated after a stall, which may take as long again.
+pub(super) async fn again_unless_silent<T>(
+    mut work: impl AsyncFnMut() -> Result<T, Fault>,
+) -> Result<T, Fault> {
+    again(async || match work().await {
+        Err(fault) if fault.kind == Kind::Silent => Err(Fault::new(Kind::Lasting, fault)),
+        ended => ended,
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Behind a fence, each attempt is time in which the source takes no writes.
+    #[tokio::test(start_paused = true)]
+    async fn work_that_others_wait_for_is_repeated_after_a_race_but_not_after_a_stall() {
+        for (kind, expected) in [(Kind::Raced, ATTEMPTS), (Kind::Silent, 1)] {
+            let mut attempts = 0;
+            let work = async || {
+                attempts += 1;
+                Err::<(), _>(Fault::new(kind.clone(), "failed"))
+            };
+            assert_eq!(again_unless_silent(work).await.unwrap_err().message, "failed");
+            assert_eq!(attempts, expected);
+        }
+    }
+}
