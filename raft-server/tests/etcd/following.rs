@@ -35,7 +35,9 @@ impl Move {
     fn start(&self, flags: &str) -> Running {
         let (from, to) = (self.source.address(1), self.target.address(1));
         let arguments = format!("import --from http://{from} --to http://{to} {flags}");
-        self.target.cluster.run_beside(&arguments)
+        let mut command = self.target.cluster.command(&[]);
+        command.env("XDG_STATE_HOME", self.target.cluster.path("state"));
+        Running::start(command.args(arguments.split(' ')))
     }
 
     #[track_caller]
@@ -233,7 +235,8 @@ fn new_cluster_is_closed_before_it_gets_a_write_that_the_source_protects() {
             follower.until_printed("revision 3 of 3");
         } else {
             let remedy = password.map_or("name a user with the role root", |_| "password in");
-            follower.finish().expect(1, &[remedy]);
+            let kept = target.cluster.path("state").join("raft-server");
+            follower.finish().expect(1, &[remedy, &format!("is in {}", kept.display())]);
             std::fs::write(&path, "root").unwrap();
         }
         let refusal = target.post(1, "kv/range", &all_keys()).1.to_string();
