@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::migration::save;
 use super::nodes::{Nodes, bytes, send_to};
-use crate::http_text::json_call;
+use crate::http_text::{json_call, request};
 use crate::process::cluster::capture;
 use crate::process::notifications::Notifications;
 use crate::process::poll::{ended, until_blocking, until_contains};
@@ -272,6 +272,8 @@ fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_r
     let id = members.join(1, 0, true);
     members.assert_value(1, "", "1");
     members.ok(0, "", "cluster/member/promote", &json!({ "ID": id }));
+    let page = send_to(members.address(0), &request("GET /metrics", &[], "")).text();
+    assert!(page.contains("\netcd_server_learner_promote_successes 1\n"), "{page}");
     members.until_voters(&[0, 1]);
     members.ok(
         0,

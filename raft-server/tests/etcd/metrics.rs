@@ -49,6 +49,12 @@ fn watches_leases_and_requests_are_counted() {
             &format!("grpc_server_handled_total{{grpc_code=\"OK\",{WATCH}}} 0"),
             &format!("grpc_server_handled_total{{grpc_code=\"NotFound\",{REVOKE}}} 1"),
             &format!("grpc_server_handling_seconds_count{{{REVOKE}}} 2"),
+            &format!("grpc_server_msg_received_total{{{REVOKE}}} 2"),
+            &format!("grpc_server_msg_sent_total{{{REVOKE}}} 1"),
+            &format!("grpc_server_msg_received_total{{{WATCH}}} 2"),
+            &format!("grpc_server_msg_sent_total{{{WATCH}}} 4"),
+            "etcd_server_client_requests_total{type=\"unary\"} 8",
+            "etcd_server_client_requests_total{type=\"stream\"} 1",
         ],
     );
     drop(watch);
@@ -135,6 +141,16 @@ fn versions_are_shown_and_health_checks_are_counted() {
             r#"etcd_server_version{server_version="3.7.4"} 1"#,
             r#"etcd_cluster_version{cluster_version="3.7"} 1"#,
         ],
+    );
+}
+
+#[test]
+fn promotion_of_a_voter_is_counted_as_failed() {
+    let nodes = Nodes::started(1);
+    assert_ne!(nodes.post(1, "cluster/member/promote", &json!({ "ID": 1 })).0, 200);
+    until_shown(
+        &nodes,
+        &["etcd_server_learner_promote_successes 0", "etcd_server_learner_promote_failures 1"],
     );
 }
 

@@ -57,6 +57,7 @@ pub(super) async fn recording(call: Call, mut input: Input) -> Result<Response, 
         let _kept = &place;
         let part = rest.split_to(rest.len().min(RECORDING_PART_BYTES)).to_vec();
         (!part.is_empty()).then(|| {
+            call.counters.add_streamed(1);
             let mut chunk = Vec::new();
             encoding.encode(&part, &mut chunk).map(|()| call.charged(Class::Stream, chunk))
         })

@@ -114,7 +114,7 @@ impl Call {
         let mut when_woken = WhenWoken::new();
         let chunks = stream::poll_fn(move |cx| {
             let (mut chunk, mut has_ended) = (Vec::new(), false);
-            let mut shares = Vec::new();
+            let (mut shares, mut messages) = (Vec::new(), 0);
             if failure.is_none()
                 && let Poll::Ready(error) = when_woken.poll(cx, |cx| interruption.poll_unpin(cx))
             {
@@ -129,10 +129,12 @@ impl Call {
                 has_ended = next.is_none();
                 failure = next.and_then(|next| {
                     let encoded = next.and_then(|it| it.encode_in(encoding, &mut chunk));
+                    messages += u64::from(encoded.is_ok());
                     encoded.map(|kept| shares.extend(kept)).err()
                 });
             }
             if !chunk.is_empty() {
+                self.counters.add_streamed(messages);
                 return Poll::Ready(Some(Ok(output::charged(
                     &self.peer,
                     Class::Stream,

@@ -54,6 +54,7 @@ impl Call {
     pub(super) async fn range_stream(self, request: RangeRequest) -> Result<Response, Error> {
         check_stream(&request)?;
         let (mut response, parts) = self.services().range(self.caller(), request).await?;
+        self.counters.add_streamed(1);
         let Some(parts) = parts else { return self.respond_in(Class::Range, &message(response)) };
         let (kvs, mut first) = (std::mem::take(&mut response.kvs), Vec::new());
         self.encoding.encode(&message(RangeResponse { kvs, ..Default::default() }), &mut first)?;
@@ -106,6 +107,7 @@ impl Call {
                     let others =
                         if parts.has_ended() { last.clone() } else { RangeResponse::default() };
                     self.encoding.encode(&message(RangeResponse { kvs, ..others }), &mut chunk)?;
+                    self.counters.add_streamed(1);
                 }
             }
             // It fails only if the client has left.

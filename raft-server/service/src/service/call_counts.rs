@@ -26,6 +26,10 @@ pub struct MethodStatus {
     pub received_bytes: u64,
     /// Bytes of responses.
     pub sent_bytes: u64,
+    /// Requests that were read.
+    pub received_messages: u64,
+    /// Responses, if the method streams them. Each call of another method that succeeds has one.
+    pub streamed_messages: u64,
 }
 
 /// The counters of one method.
@@ -35,6 +39,8 @@ pub(crate) struct MethodCounters {
     started: AtomicU64,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
+    received_messages: AtomicU64,
+    streamed_messages: AtomicU64,
     handled: [AtomicU64; CODES],
     times: DurationRecorder,
 }
@@ -57,8 +63,14 @@ impl MethodCounters {
         CountedCall { method: Arc::clone(self), began: Instant::now(), code: Code::Cancelled }
     }
 
+    /// Counts one request of this length.
     pub(crate) fn add_received(&self, bytes: usize) {
         self.received_bytes.fetch_add(bytes as u64, Relaxed);
+        self.received_messages.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn add_streamed(&self, messages: u64) {
+        self.streamed_messages.fetch_add(messages, Relaxed);
     }
 
     pub(super) fn status(&self) -> MethodStatus {
@@ -71,6 +83,8 @@ impl MethodCounters {
             times: self.times.values(),
             received_bytes: self.received_bytes.load(Relaxed),
             sent_bytes: self.sent_bytes.load(Relaxed),
+            received_messages: self.received_messages.load(Relaxed),
+            streamed_messages: self.streamed_messages.load(Relaxed),
         }
     }
 }

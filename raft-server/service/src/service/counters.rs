@@ -24,6 +24,8 @@ pub(super) struct Counters {
     pub(super) failed_barriers: AtomicU64,
     pub(super) health_successes: AtomicU64,
     pub(super) health_failures: AtomicU64,
+    pub(super) promotions: AtomicU64,
+    pub(super) failed_promotions: AtomicU64,
     /// By the numbers of their codes.
     pub(super) requests: [AtomicU64; CODES],
     /// Empty without a port for etcd's API.
@@ -53,6 +55,8 @@ impl Counters {
             failed_barriers,
             health_successes,
             health_failures,
+            promotions: AtomicU64::new(0),
+            failed_promotions: AtomicU64::new(0),
             requests,
             methods,
         }
@@ -65,6 +69,11 @@ impl Counters {
         if !has_passed {
             self.failed_barriers.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    pub(super) fn add_promotion(&self, has_succeeded: bool) {
+        let count = if has_succeeded { &self.promotions } else { &self.failed_promotions };
+        count.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn add_events(&self, events: usize) {

@@ -103,10 +103,14 @@ impl Services {
     ) -> Result<MembersResponse, Error> {
         let read = self.membership_to_change(caller).await?;
         let node = NodeId(request.id);
-        if read.membership.voters.contains(&node) {
-            return Err(Error::NOT_A_LEARNER);
-        }
-        self.change_members(MembershipChange::Promote { node, when: PromoteWhen::Now }, &read).await
+        let promoted = if read.membership.voters.contains(&node) {
+            Err(Error::NOT_A_LEARNER)
+        } else {
+            let change = MembershipChange::Promote { node, when: PromoteWhen::Now };
+            self.change_members(change, &read).await
+        };
+        self.0.counters.add_promotion(promoted.is_ok());
+        promoted
     }
 
     /// Promotes the members that were added as voters, while this node leads.

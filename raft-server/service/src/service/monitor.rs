@@ -59,6 +59,10 @@ pub struct ServicesStatus {
     pub health_successes: u64,
     /// Those that failed.
     pub health_failures: u64,
+    /// Calls of `MemberPromote` at this node that succeeded.
+    pub promotions: u64,
+    /// Those of an administrator that failed.
+    pub failed_promotions: u64,
     /// Logins whose user or password was refused.
     pub failed_logins: u64,
     /// Whether the store frees the space of all compacted versions, as for a defragmentation.
@@ -182,6 +186,8 @@ impl ServicesMonitor {
             failed_barriers: read(&counters.failed_barriers),
             health_successes: read(&counters.health_successes),
             health_failures: read(&counters.health_failures),
+            promotions: read(&counters.promotions),
+            failed_promotions: read(&counters.failed_promotions),
             failed_logins: state.access_log.failed_logins(),
             is_sweeping_fully: state.reader.is_sweeping_fully(),
             events_sent: read(&counters.events_sent),

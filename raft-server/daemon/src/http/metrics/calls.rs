@@ -31,6 +31,16 @@ pub(super) fn write(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::R
         "Duration of calls on the etcd port",
         methods.iter().filter(|it| it.started > 0).map(|method| (labels(method), &method.times)),
     )?;
+    messages(page, methods)?;
+    let started = |unary: bool| {
+        methods.iter().filter(|it| is_unary(it) == unary).map(|it| it.started).sum::<u64>()
+    };
+    page.counters(
+        "etcd_server_client_requests",
+        "Calls started on the etcd port, by type: unary or stream",
+        "type",
+        [("unary", started(true)), ("stream", started(false))].into_iter(),
+    )?;
     page.counter(
         "etcd_network_client_grpc_received_bytes",
         "Request bytes received on the etcd port",
@@ -41,6 +51,28 @@ pub(super) fn write(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::R
         "Response bytes sent on the etcd port",
         methods.iter().map(|method| method.sent_bytes).sum(),
     )
+}
+
+fn messages(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::Result {
+    page.labelled_counters(
+        "grpc_server_msg_received",
+        "Request messages received on the etcd port",
+        methods.iter().map(|method| (labels(method), method.received_messages)),
+    )?;
+    let sent = |method: &MethodStatus| {
+        let succeeded = method.handled.iter().find(|(code, _)| *code == Code::Ok);
+        if is_unary(method) { succeeded.map_or(0, |it| it.1) } else { method.streamed_messages }
+    };
+    page.labelled_counters(
+        "grpc_server_msg_sent",
+        "Response messages sent on the etcd port",
+        methods.iter().map(|method| (labels(method), sent(method))),
+    )
+}
+
+fn is_unary(method: &MethodStatus) -> bool {
+    let [.., (_, kind)] = labels(method);
+    kind == "unary"
 }
 
 fn labels(method: &MethodStatus) -> [(&'static str, String); 3] {

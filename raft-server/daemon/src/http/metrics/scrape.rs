@@ -337,7 +337,8 @@ top of the table down to `raft_snapshots_restored_total`.
                     } else if rest.starts_with("{Local=") {
                         "{Local, Remote}"
                     } else {
-                        let single = ["{server_version}", "{cluster_version}", "{server_id}"];
+                        let single =
+                            ["{server_version}", "{cluster_version}", "{server_id}", "{type}"];
                         let is_it = |it: &&str| rest.starts_with(it.trim_end_matches('}'));
                         single.into_iter().find(is_it).unwrap_or("")
                     }

@@ -124,7 +124,7 @@ fn operations(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
     Ok(())
 }
 
-/// How barriers, logins and health checks have ended.
+/// How barriers, logins, promotions and health checks have ended.
 fn outcomes(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
     page.counter(
         "etcd_server_slow_read_indexes",
@@ -142,6 +142,16 @@ fn outcomes(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
         status.failed_logins,
     )?;
     // These only rise, but etcd's names lack the suffix that a counter has in OpenMetrics.
+    page.gauge(
+        "etcd_server_learner_promote_successes",
+        "Calls of MemberPromote at this node that succeeded since startup",
+        status.promotions,
+    )?;
+    page.gauge(
+        "etcd_server_learner_promote_failures",
+        "Calls of MemberPromote at this node that were permitted but failed since startup",
+        status.failed_promotions,
+    )?;
     page.gauge(
         "etcd_server_health_success",
         "Requests for /health that succeeded since startup",
