@@ -44,7 +44,7 @@ pub(crate) async fn read_new_stream(
         return close_violated(connection, context, &violation);
     };
     if !connection.record_opened(kind) {
-        let violation = Violation::protocol(format!("a second stream of kind {kind:?}"));
+        let violation = Violation::protocol(format!("a second stream of kind {}", tag[0]));
         return close_violated(connection, context, &violation);
     }
     let frames = FrameReader::new(context.frame_bytes_max as usize);

@@ -10,6 +10,7 @@ use crate::call_stream::CallStream;
 use crate::connection::{NodeConnection, RequestError};
 use crate::error::Error;
 use crate::nodes::{NodeIndex, Nodes, Target};
+use crate::outputs::name_of;
 use crate::progress::{Attempts, Progress};
 
 /// The name by which log filters select this file.
@@ -141,7 +142,7 @@ pub(crate) fn other_reply(reply: &Reply) -> Error {
     if let Reply::NoSuchLease(lease) = reply {
         return Error::NoSuchLease(*lease);
     }
-    Error::Protocol(format!("{reply:?} is the reply to another kind of call"))
+    Error::Protocol(format!("`{}` is the reply to another kind of call", name_of(reply)))
 }
 
 /// Returns the response if it ends the call, `None` if another attempt is due.

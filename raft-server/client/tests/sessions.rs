@@ -91,7 +91,7 @@ async fn write_whose_session_was_evicted_while_idle_gets_another_one() {
 async fn refused_retry_leaves_the_write_unknown() {
     for (last, expected) in [
         (ResponseBody::Refused(invalid()), "too long"),
-        (ResponseBody::Members(Vec::new()), "another kind of request"),
+        (ResponseBody::Members(Vec::new()), "`Members` is the response to another kind of request"),
     ] {
         let setup = Setup::new(Retry::ExactlyOnce);
         let responses = async {

@@ -25,7 +25,11 @@ impl Records {
     pub(super) fn append(&mut self, key: &[u8], value: &[u8]) -> Result<(), ReadError> {
         let encoded = Writer::record(key, value, &mut self.bytes);
         if encoded.is_none() || self.bytes.len() > FRAME_BYTES_MAX {
-            let detail = format!("a record of {:?} is too long", self.section);
+            let detail = format!(
+                "a record with a key of {} bytes and a value of {} bytes is too long for a snapshot",
+                key.len(),
+                value.len()
+            );
             return Err(ReadError::Corrupt { detail });
         }
         self.count += 1;

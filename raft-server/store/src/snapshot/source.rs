@@ -251,6 +251,9 @@ fn check_state(checkpoint: &DB, expected: &State) -> Result<(), ReadError> {
     if found == *expected {
         return Ok(());
     }
-    let detail = format!("a checkpoint holds {found:?} and not {expected:?}");
+    let detail = format!(
+        "a checkpoint (entry {}, revision {}) differs from the captured state (entry {}, revision {})",
+        found.applied, found.revision, expected.applied, expected.revision
+    );
     Err(ReadError::Corrupt { detail })
 }
