@@ -11,6 +11,7 @@ use raft_server_etcd_client::methods::{ALARM, RANGE};
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, bytes};
+use crate::process::http::metric_in;
 use crate::process::poll::{PATIENCE, until_blocking, until_true};
 use crate::process::program::copy_directory;
 use crate::runtime::runtime;
@@ -172,4 +173,30 @@ fn equal_stores_raise_no_alarm_and_a_member_without_the_others_starts() {
     nodes.cluster.kill_all();
     nodes.start_until_open(3);
     until_true(|| get(&nodes, 3) == bytes("value"), || nodes.cluster.log(3));
+}
+
+/// Only the member that was asked before remembers the hash. The check must not depend on that.
+#[test]
+fn members_that_report_other_hashes_for_the_compacted_revision_raise_no_alarm() {
+    let nodes = Nodes::started_with(3, OFTEN);
+    put(&nodes, 1, "1");
+    let revision = nodes.put(1, "a", "2")["header"]["revision"].take();
+    let hashed = |node| {
+        nodes.ok(node, "kv/range", &json!({ "key": bytes("a") }));
+        let response = nodes.ok(node, "maintenance/hashkv", &json!({ "revision": revision }));
+        ["hash", "compact_revision"].map(|it| response[it].clone())
+    };
+    let before = hashed(1);
+    nodes.ok(1, "kv/compaction", &json!({ "revision": revision }));
+    let [first, second, third] = [1, 2, 3].map(hashed);
+    assert_eq!((&first, &second), (&before, &third));
+    assert_ne!(
+        first[1], second[1],
+        "the compact revision shows that the hashes are not comparable"
+    );
+    let metric = |name: &str| metric_in(&nodes.get(1, "/metrics").text(), name);
+    // One check may have begun before, and a leader compares two digests in each.
+    let enough = metric("raft_digests_compared_total") + 6;
+    until_true(|| metric("raft_digests_compared_total") >= enough, || nodes.cluster.log(1));
+    assert_eq!(["raft_divergent_peers", "raft_corrupt_alarms"].map(metric), [0, 0]);
 }
