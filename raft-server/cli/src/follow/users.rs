@@ -133,7 +133,7 @@ impl Rights {
 }
 
 /// Whether authentication is enabled, and the revision of the users. `None` for etcd 3.4.
-async fn status(client: &Client) -> Result<Option<(bool, u64)>, Fault> {
+pub(super) async fn status(client: &Client) -> Result<Option<(bool, u64)>, Fault> {
     match client.call(AUTH_STATUS, &Empty {}).await {
         Ok(AuthStatusResponse { enabled, auth_revision, .. }) => Ok(Some((enabled, auth_revision))),
         Err(fault) if fault.is_unimplemented() => Ok(None),

@@ -186,7 +186,7 @@ fn name_of(variant: &impl Debug) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fmt::{self, Write as _};
+    use std::fmt::Write as _;
     use std::sync::Mutex;
 
     use raft_core::{ConfigError, LogId, MessageRefusal, SendOutcome, TransferFailure};
@@ -205,7 +205,7 @@ mod tests {
     struct Line(String, String);
 
     impl Visit for Line {
-        fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
             if field.name() == "message" {
                 self.0 = format!("{value:?}");
             } else {
