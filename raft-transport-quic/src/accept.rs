@@ -1,6 +1,6 @@
 //! Accepts connections of peers and refuses all others.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use quinn::{Connecting, Connection, Incoming};
@@ -70,7 +70,8 @@ fn start_handshake(
                 // The runtime of established connections runs the rest.
                 let runtime = shared.runtime.clone();
                 runtime.spawn(async move {
-                    let established = establish_accepted(&shared, &peer, &connection);
+                    let established =
+                        establish_accepted(&shared, &peer, &connection, remote.address);
                     match timeout_at(deadline, established).await {
                         Ok(Ok(())) => {}
                         Ok(Err(reason)) => shared.refused(remote, &reason),
@@ -147,6 +148,7 @@ async fn establish_accepted(
     shared: &Arc<Shared>,
     peer: &Arc<Peer>,
     connection: &Connection,
+    source: SocketAddr,
 ) -> Result<(), String> {
     let node = peer.node;
     let received = match receive_hello(shared, connection, peer).await {
@@ -168,7 +170,7 @@ async fn establish_accepted(
         }
     };
     let NewConnection { selection, peer_connection } =
-        establish::select(shared, peer, connection, &received, node);
+        establish::select(shared, peer, (connection, source), &received, node);
     match selection {
         Selection::InUse { hello_sequence } => {
             let outgoing = send_hello(shared, connection, peer, hello_sequence).await;

@@ -187,8 +187,10 @@ async fn establish_dialled(
             return Err(DialError { text: error.to_string(), refusal: error.refusal_by_peer() });
         }
     };
+    // Only the side that has dialled can migrate.
+    let validated = connection.remote_address();
     let NewConnection { selection, peer_connection } =
-        establish::select(shared, peer, connection, &received, shared.config.node);
+        establish::select(shared, peer, (connection, validated), &received, shared.config.node);
     match selection {
         Selection::InUse { .. } => {
             establish::start(shared, peer, &peer_connection, outgoing, received);

@@ -29,11 +29,11 @@ pub(crate) struct NewConnection {
 }
 
 /// Decides whether a connection is used. If so, messages are queued for it from now on, and its
-/// close is detected.
+/// close is detected. `validated` is the address of its handshake.
 pub(crate) fn select(
     shared: &Arc<Shared>,
     peer: &Arc<Peer>,
-    connection: &Connection,
+    (connection, validated): (&Connection, SocketAddr),
     received: &ReceivedHello,
     dialled_by: NodeId,
 ) -> NewConnection {
@@ -53,7 +53,7 @@ pub(crate) fn select(
             node = %config.node, peer = %peer.node, address = %connection.remote_address(),
             %dialled_by, version = received.version, "connected to peer {}", peer.node
         );
-        tokio::spawn(watch_close(shared.clone(), peer.clone(), peer_connection.clone()));
+        tokio::spawn(watch_close(shared.clone(), peer.clone(), peer_connection.clone(), validated));
     }
     NewConnection { selection, peer_connection }
 }
@@ -126,7 +126,12 @@ pub(crate) fn closed_before_use(connection: &Connection) -> Result<(), String> {
     }
 }
 
-async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<PeerConnection>) {
+async fn watch_close(
+    shared: Arc<Shared>,
+    peer: Arc<Peer>,
+    peer_connection: Arc<PeerConnection>,
+    validated: SocketAddr,
+) {
     let quic = &peer_connection.quic;
     let is_verified = shared.config.peer_rules != PeerRules::Unauthenticated;
     let (reason, refusal) = tokio::select! {
@@ -136,7 +141,7 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
             (PORT_CLOSED.to_owned(), None)
         }
-        reason = renewed_peer::until_refused(&shared, &peer, quic), if is_verified => {
+        reason = renewed_peer::until_refused(&shared, &peer, quic, validated), if is_verified => {
             quic.close(CloseCode::Certificate.into(), reason.as_bytes());
             (reason, None)
         }

@@ -13,10 +13,16 @@ use crate::introduction;
 use crate::peer::Peer;
 use crate::shared::Shared;
 
-/// Waits until the peer has no valid certificate for the connection in use, and returns the reason.
-pub(crate) async fn until_refused(shared: &Shared, peer: &Peer, in_use: &Connection) -> String {
-    let dial = || dial_again(shared, peer, in_use.remote_address());
-    shared.config.tls.until_refused_unless_renewed(in_use, dial).await
+/// Waits until the peer has no valid certificate for the connection in use, and returns the reason. `validated` is the
+/// address of its handshake.
+pub(crate) async fn until_refused(
+    shared: &Shared,
+    peer: &Peer,
+    in_use: &Connection,
+    validated: SocketAddr,
+) -> String {
+    let dial = || dial_again(shared, peer, validated);
+    shared.config.tls.until_refused_unless_renewed((in_use, validated), dial).await
 }
 
 /// A connection to the configured address, on which the peer has proved its identity. `remote` is preferred among the

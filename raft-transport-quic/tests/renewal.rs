@@ -1,6 +1,6 @@
 //! Certificates that are renewed or revoked while they are in use.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::os::unix::fs::symlink;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -11,11 +11,14 @@ use raft_transport_quic::tls::issuer::{Template, Usage};
 use raft_transport_quic::tls::{
     PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsLoader, client_config, server_config,
 };
-use raft_transport_quic::{PeerStatus, QuicTransport};
+use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport};
 use rustls::pki_types::CertificateDer;
 
 use crate::authority::{Authority, CLUSTER, Issued, files_in, holder};
-use crate::raw::{ONE, TWO, config, patient, set_peer, start, start_with, until, until_true};
+use crate::raw::{
+    ONE, TWO, assert_closed, config, hello, listen, patient, send_raw, set_peer, start, start_with,
+    until, until_true,
+};
 
 fn name(node: NodeId) -> String {
     holder(node).to_string()
@@ -177,6 +180,44 @@ async fn connection_outlasts_a_certificate_that_was_renewed_in_time() {
 async fn connection_ends_with_a_certificate_that_was_not_renewed() {
     let [_one, two] = past_expiry(false).await;
     until(&two, |peer| !peer.connected && peer.counts.losses > 0).await;
+}
+
+/// The holder of an earlier key must not gain the peer's renewal by sending packets with the peer's address.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_that_has_moved_to_the_peer_address_ends_with_its_certificate() {
+    let ca = Authority::new("ours");
+    // A busy machine may need longer to connect.
+    for seconds in [2, 8, 32] {
+        let end = SystemTime::now() + Duration::from_secs(seconds);
+        let validity = (SystemTime::UNIX_EPOCH.into(), end.into());
+        let template = Template::holder("short", &holder(ONE)).valid(validity);
+        let Ok(short) = ca.sign(template).load() else { continue };
+        let (two, _inbox) = start_with(patient(&ca, TWO));
+        let of_peer = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let peer_address = of_peer.local_addr().unwrap();
+        set_peer(&two, ONE, peer_address);
+        // It responds to dials with a certificate that has another key.
+        let endpoint = listen(&ca, ONE);
+        let dial = client_config(&short, Protocol::Peer).unwrap();
+        let connecting = endpoint.connect_with(dial, two.local_addr(), SERVER_NAME).unwrap();
+        let Ok(connection) = connecting.await else { continue };
+        let _ = send_raw(&connection, &hello()).await;
+        let has_expired = || SystemTime::now() >= end;
+        until_true(&two, || two.status()[0].connected || has_expired()).await;
+        endpoint.rebind(of_peer).unwrap();
+        until_true(&two, || two.status()[0].remote == Some(peer_address) || has_expired()).await;
+        if has_expired() {
+            continue;
+        }
+        tokio::spawn(async move {
+            let mut accepted = Vec::new();
+            while let Some(incoming) = endpoint.accept().await {
+                accepted.push(incoming.accept());
+            }
+        });
+        return assert_closed(&connection, CloseCode::Certificate, "expired").await;
+    }
+    panic!("the nodes do not connect");
 }
 
 /// Otherwise every certificate of the authority would be refused.

@@ -1,5 +1,6 @@
 //! What the TLS handshake of an established connection has negotiated and proved.
 
+use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use quinn::Connection;
@@ -43,17 +44,21 @@ pub(super) fn peer_chain(connection: &Connection) -> Option<Vec<CertificateDer<'
 
 /// Whether two connections have the same socket or the same key at their other side. Otherwise one of them may belong
 /// to somebody who has stolen an earlier key of that node.
-pub(super) fn have_same_holder(one: &Connection, other: &Connection) -> bool {
-    let socket = |it: &Connection| {
-        let address = it.remote_address();
-        (address.ip().to_canonical(), address.port())
-    };
+///
+/// `validated` is the address of the handshake of `one`. Its present address proves nothing: that follows the latest
+/// packet (RFC 9000 §9.3). This side has dialled `other`, whose address therefore never changes.
+pub(super) fn have_same_holder(
+    (one, validated): (&Connection, SocketAddr),
+    other: &Connection,
+) -> bool {
+    let socket = |address: SocketAddr| (address.ip().to_canonical(), address.port());
     let key = |it: &Connection| {
         let chain = peer_chain(it)?;
         let (_, certificate) = X509Certificate::from_der(chain.first()?).ok()?;
         Some(certificate.public_key().raw.to_vec())
     };
-    socket(one) == socket(other) || key(one).is_some_and(|own| Some(own) == key(other))
+    socket(validated) == socket(other.remote_address())
+        || key(one).is_some_and(|own| Some(own) == key(other))
 }
 
 /// The protocol that an established connection has negotiated; `None` if it is not known here.

@@ -1,5 +1,6 @@
 //! The local certificate.
 
+use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use quinn::{Connection, Side};
@@ -156,9 +157,10 @@ impl TlsIdentity {
 
     /// As [`TlsIdentity::until_refused`], but after an expiry the certificate that the other side has now counts in
     /// place of the expired one. `dial` returns a new connection on which that node has proved its identity.
+    /// `validated` is the address of the handshake of `connection`.
     pub(crate) async fn until_refused_unless_renewed<F: Future<Output = Option<Connection>>>(
         &self,
-        connection: &Connection,
+        (connection, validated): (&Connection, SocketAddr),
         dial: impl Fn() -> F,
     ) -> String {
         let (mut chain, mut side) = (peer_chain(connection).unwrap_or_default(), connection.side());
@@ -169,7 +171,9 @@ impl TlsIdentity {
             if self.current.loaded().verify(&chain, side, since).is_err() {
                 return reason;
             }
-            let Some(dialled) = dial().await.filter(|it| have_same_holder(connection, it)) else {
+            let Some(dialled) =
+                dial().await.filter(|it| have_same_holder((connection, validated), it))
+            else {
                 return reason;
             };
             (chain, side) = (peer_chain(&dialled).unwrap_or_default(), dialled.side());
