@@ -63,6 +63,7 @@ fn commands_reach_every_member_from_one_url_and_work_without_a_leader() {
     let line = format!("ETCDCTL_ENDPOINTS={url} ETCDCTL_USER=root:root status -o json");
     assert_eq!(until(&members, &line, 0, "").json().as_array().unwrap().len(), 1);
 
+    members.assert_value(0, "", "1");
     members.kill(1);
     let at = format!("--endpoints {}", url.trim_start_matches("http://"));
     until(&members, &format!("explain {at}"), 4, "no leader is known");
@@ -72,6 +73,29 @@ fn commands_reach_every_member_from_one_url_and_work_without_a_leader() {
     let file = until(&members, &format!("backup -o raw {at}"), 0, "may lack acknowledged").stdout;
     let saved = until(&members, &format!("snapshot status -o json {file}"), 0, "").json();
     assert_eq!(saved["keys"], 1);
+}
+
+/// It may replace a member of a cluster that requires a login.
+#[test]
+fn member_that_has_never_caught_up_shows_nobody_its_explanation_or_recording() {
+    let mut members = Members::new(2);
+    members.start(0, &format!("--initial-cluster {}", members.list(&[0, 1])));
+    let at = format!("--endpoints http://{}", members.address(0));
+    for command in ["explain", "record save file"] {
+        until(&members, &format!("{command} {at}"), 4, "has not caught up");
+    }
+    assert!(!members.path("file").exists());
+}
+
+#[test]
+fn member_that_has_served_explains_after_a_restart_without_a_quorum() {
+    let (mut members, url) = started(1);
+    members.join(1, 0, false);
+    members.until_voters(&[0, 1]);
+    members.kill(1);
+    members.start(0, "");
+    until(&members, &format!("explain --endpoints {url}"), 4, "no leader is known");
+    until(&members, &format!("record save file --endpoints {url}"), 0, "");
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl Members {
         format!("http://{}", self.ports.udp().nth(member).unwrap())
     }
 
-    fn address(&self, member: usize) -> SocketAddr {
+    pub(super) fn address(&self, member: usize) -> SocketAddr {
         self.ports.tcp().nth(member).unwrap()
     }
 

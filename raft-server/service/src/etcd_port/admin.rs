@@ -1,7 +1,8 @@
 //! The service Admin, through which `status`, `explain`, `backup` and `record save` reach a member at its etcd port.
 //!
 //! Each request and response is a `google.protobuf.BytesValue`. A status needs the rights of etcd's method Status, and
-//! a backup or a recording needs the rights of the method Snapshot. The rest is for administrators.
+//! a backup or a recording needs the rights of the method Snapshot. The rest is for administrators. A new
+//! member shows nobody its explanation, overview or recording before it knows who they are.
 
 use futures_util::{StreamExt, stream};
 use raft_server_protocol::wire::{
@@ -40,6 +41,7 @@ pub(super) async fn request(call: Call, mut input: Input) -> Result<Response, Er
 /// Responds with the figures of this member in JSON, or with no bytes while it starts.
 pub(super) async fn overview(call: Call, mut input: Input) -> Result<Response, Error> {
     call.encoded_request(&mut input).await?;
+    call.services().check_access_is_known().await?;
     call.services().permit_administration(call.caller(), "read the overview").await?;
     let room = call.peer.budget.wait(Class::Short, REPORT_BYTES, Fit::Any).await;
     let overview = call.services().own_overview().await.to_vec();
@@ -50,6 +52,7 @@ pub(super) async fn overview(call: Call, mut input: Input) -> Result<Response, E
 /// Responds with the parts of a recording. Unlike other streams, it goes on at a member whose store differs.
 pub(super) async fn recording(call: Call, mut input: Input) -> Result<Response, Error> {
     let moment = native_request(&call, &mut input).await?;
+    call.services().check_access_is_known().await?;
     call.services().permit_saving(call.caller()).await?;
     let (mut rest, place) = call.services().recording(moment).await?;
     let encoding = call.encoding;
@@ -89,6 +92,7 @@ async fn respond(call: &Call, body: RequestBody) -> Result<ResponseBody, Error> 
         services.permit_health_check(caller).await?;
         Ok(ResponseBody::Membership(membership(call).await))
     } else if matches!(body, RequestBody::Explain) {
+        services.check_access_is_known().await?;
         services.permit_administration(caller, "read the explanation").await?;
         Ok(ResponseBody::Explanation(Box::new(explain(services.node()).await)))
     } else {

@@ -46,6 +46,25 @@ impl Services {
         self.prepare_read(false).await
     }
 
+    /// Checks that this node knows whether its cluster requires a login. A new member starts without any user, and
+    /// would take everybody for an administrator. One that has served before needs no quorum.
+    pub(crate) async fn check_access_is_known(&self) -> Result<(), Error> {
+        const TEXT: &str = "this member has not caught up with its cluster yet, and does not know who may administer \
+                            it: read its log, or /explain at a metrics URL";
+        self.until_replayed().await?;
+        if self.0.readiness.has_caught_up.load(Acquire)
+            || self.0.reader.tables(|tables| tables.users.is_enabled)
+        {
+            return Ok(());
+        }
+        let raft = self.0.node.status().await.raft;
+        // The entry that admits a node follows all that was committed before the node began.
+        let has_applied = raft.applied_index >= raft.commit_index.min(raft.membership_version);
+        let is_known = (has_joined(&raft) && has_applied)
+            || (raft.leader.is_some() && self.read_barrier().await.is_ok());
+        if is_known { Ok(()) } else { Err(Error::unavailable(&TEXT)) }
+    }
+
     pub(super) fn note_caught_up(&self) {
         let has_caught_up = &self.0.readiness.has_caught_up;
         if !has_caught_up.load(Acquire) {
