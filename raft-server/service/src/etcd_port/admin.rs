@@ -4,7 +4,7 @@
 //! a backup or a recording needs the rights of the method Snapshot. The rest is for administrators. A new
 //! member shows nobody its explanation, overview or recording before it knows who they are.
 
-use futures_util::{StreamExt, stream};
+use futures_util::StreamExt;
 use raft_server_protocol::wire::{
     MembershipReport, RequestBody, ResponseBody, read_message, write_message,
 };
@@ -15,7 +15,7 @@ use super::call::Call;
 use super::input::Input;
 use super::output::{self, Response};
 use crate::native_port::{Members, explain, status};
-use crate::service::{Class, Fit, RECORDING_PART_BYTES, SAVE_PART_BYTES};
+use crate::service::{Class, Fit, SAVE_PART_BYTES, recording_parts};
 
 /// Longer than every request that is served.
 const REQUEST_BYTES_MAX: usize = 64;
@@ -54,18 +54,15 @@ pub(super) async fn recording(call: Call, mut input: Input) -> Result<Response, 
     let moment = native_request(&call, &mut input).await?;
     call.services().check_access_is_known().await?;
     call.services().permit_saving(call.caller()).await?;
-    let (mut rest, place) = call.services().recording(moment).await?;
+    let (file, place) = call.services().recording(moment).await?;
     let encoding = call.encoding;
-    let parts = std::iter::from_fn(move || {
-        let _kept = &place;
-        let part = rest.split_to(rest.len().min(RECORDING_PART_BYTES)).to_vec();
-        (!part.is_empty()).then(|| {
-            call.counters.add_streamed(1);
-            let mut chunk = Vec::new();
-            encoding.encode(&part, &mut chunk).map(|()| call.charged(Class::Stream, chunk))
-        })
+    let parts = recording_parts(file, place).map(move |part| {
+        let mut chunk = Vec::new();
+        part.and_then(|part| encoding.encode(&part, &mut chunk))?;
+        call.counters.add_streamed(1);
+        Ok(call.charged(Class::Stream, chunk))
     });
-    Ok(output::success(encoding, None, Some(stream::iter(parts).boxed())))
+    Ok(output::success(encoding, None, Some(parts.boxed())))
 }
 
 async fn native_request<M: DeserializeOwned>(call: &Call, input: &mut Input) -> Result<M, Error> {

@@ -3,15 +3,17 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
+use futures_util::Stream;
 use raft_server_node::{Moment, RecordingError};
 use raft_server_protocol::wire::{RecordedMoment, SnapshotRequest, SnapshotResponse};
 use raft_server_store::etcd_types::{Code, Error};
 use raft_transport_quic::tls::PeerIdentity;
+use tokio::sync::mpsc;
 
 use super::budgets::Share;
 use super::caller::{Authorized, Caller};
 use super::saves::Saves;
-use super::snapshots::may_save;
+use super::snapshots::{may_save, parts_of, send_part};
 use super::state::Services;
 
 /// The bytes of a recording in one response.
@@ -69,5 +71,42 @@ impl Services {
             }
             Err(error) => Err(Error::unavailable(&error)),
         }
+    }
+}
+
+/// A recording in parts. A task of its own gives up the recording and its place, also while the stream is not read.
+pub(crate) fn recording_parts(
+    file: Bytes,
+    place: Share,
+) -> impl Stream<Item = Result<Vec<u8>, Error>> + Send {
+    let (parts, receiver) = mpsc::channel(1);
+    let task = tokio::spawn(async move {
+        let _place = place;
+        for part in file.chunks(RECORDING_PART_BYTES) {
+            send_part(&parts, part.to_vec()).await?;
+        }
+        Ok(())
+    });
+    parts_of(receiver, task)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::TryStreamExt;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::service::budgets::{Budget, Fit};
+
+    #[tokio::test(start_paused = true)]
+    async fn recording_that_is_not_read_gives_up_its_place_and_ends_with_an_error() {
+        let (places, file) = (Budget::new(1), Bytes::from(vec![7; 3 * RECORDING_PART_BYTES + 1]));
+        let read = recording_parts(file.clone(), places.take(1).unwrap());
+        assert_eq!(read.try_concat().await.unwrap(), &file[..]);
+
+        let unread = recording_parts(file, places.take(1).unwrap());
+        assert!(places.take(1).is_none());
+        timeout(Duration::from_secs(60), places.wait(1, Fit::Whole)).await.unwrap();
+        assert_eq!(unread.try_concat().await.unwrap_err().code(), Code::DeadlineExceeded);
     }
 }

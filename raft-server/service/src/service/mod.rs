@@ -72,7 +72,7 @@ pub(crate) use budgets::{Budget, ByIdentity, Fit, Share};
 pub use call_counts::MethodStatus;
 pub(crate) use call_counts::{CountedCall, MethodCounters};
 pub use caller::Caller;
-pub(crate) use copies::RECORDING_PART_BYTES;
+pub(crate) use copies::{RECORDING_PART_BYTES, recording_parts};
 pub(crate) use corruption::state_problem;
 pub(crate) use gate::{Candidate, Refused};
 pub use keys::RangeParts;

@@ -11,6 +11,7 @@ use raft_server_store::etcd_types::etcd::{Empty, SnapshotResponse};
 use raft_server_store::etcd_types::{Code, ETCD_CLUSTER_VERSION, Error};
 use raft_server_store::{EtcdSnapshotError, ExportedFile, Waiting};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::budgets::Fit;
@@ -63,12 +64,7 @@ impl Services {
             }
             sent
         });
-        Ok(stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
-            match receiver.recv().await {
-                Some(part) => Ok(Some((part, (receiver, task)))),
-                None => task.await.unwrap_or(Err(Error::STOPPED)).map(|()| None),
-            }
-        }))
+        Ok(parts_of(receiver, task))
     }
 
     /// Catches up if that is possible, and checks that a caller may save the state of this member.
@@ -121,14 +117,33 @@ impl Services {
             };
             may_save(&self.authorize_again(caller, authorized)?.grants)?;
             let response = SnapshotResponse { header: None, remaining_bytes, blob };
-            if !matches!(timeout(IDLE_TIME_MAX, parts.send(response)).await, Ok(Ok(()))) {
-                let text =
-                    format!("the client has left, or has read nothing for {IDLE_TIME_MAX:?}");
-                return Err(Error::new(Code::DeadlineExceeded, text));
-            }
+            send_part(parts, response).await?;
         }
         Ok(())
     }
+}
+
+/// The parts that a task sends, followed by its error if it fails.
+pub(super) fn parts_of<T: Send + 'static>(
+    receiver: mpsc::Receiver<T>,
+    task: JoinHandle<Result<(), Error>>,
+) -> impl Stream<Item = Result<T, Error>> + Send {
+    stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
+        match receiver.recv().await {
+            Some(part) => Ok(Some((part, (receiver, task)))),
+            None => task.await.unwrap_or(Err(Error::STOPPED)).map(|()| None),
+        }
+    })
+}
+
+/// Waits a limited time until the client has room for a part.
+pub(super) async fn send_part<T>(parts: &mpsc::Sender<T>, part: T) -> Result<(), Error> {
+    if matches!(timeout(IDLE_TIME_MAX, parts.send(part)).await, Ok(Ok(()))) {
+        return Ok(());
+    }
+    let seconds = IDLE_TIME_MAX.as_secs();
+    let text = format!("the client has left, or has read nothing for {seconds}s");
+    Err(Error::new(Code::DeadlineExceeded, text))
 }
 
 /// The file has all keys, and the hashes of all passwords.
