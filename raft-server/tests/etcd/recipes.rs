@@ -3,7 +3,7 @@
 use super::nodes::Nodes;
 use crate::http_text::request;
 use crate::process::poll::until_blocking;
-use crate::process::program::{command_of, finish, finish_with_input};
+use crate::process::program::{command_of, finish, finish_with_input, program};
 
 const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
 const P521: &str = "ec -pkeyopt ec_paramgen_curve:P-521";
@@ -108,6 +108,27 @@ fn certificates_that_go_accepts_serve_peers_and_clients_until_they_are_revoked()
         !recipes.accepts("client", "") && recipes.0.cluster.log(1).contains("is revoked by")
     });
     assert!(!recipes.0.cluster.log(1).contains("cannot be verified"));
+}
+
+#[test]
+fn commands_accept_the_same_certificates_and_check_the_authority_and_the_host() {
+    let Some(recipes) = Recipes::started() else { return };
+    recipes.issue("client", (P521, "ca"), "-sha512", "");
+    recipes.issue("other", (P256, "ca"), "", AUTHORITY);
+    let port = recipes.0.address(1).port();
+    for (host, ca, expected) in [
+        ("127.0.0.1", "ca", "\"applied_index\""),
+        ("127.0.0.1", "other", "the certificate of \"CN=node-1\""),
+        ("localhost", "ca", "is not valid for the dialled host localhost"),
+    ] {
+        let line = format!(
+            "status -o json --endpoints https://{host}:{port} --cacert {ca}.pem --cert client.pem --key client.key"
+        );
+        let words: Vec<_> = line.split_whitespace().collect();
+        let run = || finish(program(&words).current_dir(recipes.0.cluster.path("")));
+        let has_ended = || run().printed().replace('\\', "").contains(expected).then_some(());
+        until_blocking(has_ended, || format!("{:?}", run()));
+    }
 }
 
 #[test]

@@ -8,8 +8,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::SigningKey;
 
 /// A further TLS library, which the host provides. It is used only under etcd's rules
-/// ([`TlsLoader::load_as_with`](super::TlsLoader::load_as_with), [`TcpLoader::load_with`](super::TcpLoader::load_with)),
-/// and only where webpki or ring refuse.
+/// ([`TlsLoader::load_as_with`](super::TlsLoader::load_as_with), [`TcpLoader::load_with`](super::TcpLoader::load_with),
+/// [`tcp_client_config`](super::tcp_client_config)), and only where webpki or ring refuse.
 pub trait SecondLibrary: Debug + Sync {
     /// The algorithms for the signatures of handshakes, certificates and revocation lists, including those of ring.
     fn algorithms(&self) -> WebPkiSupportedAlgorithms;

@@ -7,10 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
+use raft_server_daemon::certificates::second_library::OpenSsl;
+use raft_server_daemon::terminal::printable::one_line;
 use raft_server_etcd_client::{Connection, Error, Options};
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use raft_transport_quic::tls::tcp_client_config;
+use rustls::CertificateError;
+use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -105,7 +107,7 @@ impl Endpoints {
         };
         let name = ServerName::try_from(host.to_owned());
         let name = name.map_err(|error| Error::Broken(error.into()))?;
-        let stream = tls.connect(name, stream).await.map_err(broken)?;
+        let stream = tls.connect(name, stream).await.map_err(handshake_failure)?;
         Connection::over(stream, &url.to_string(), OPTIONS).await
     }
 }
@@ -114,37 +116,20 @@ fn connector(
     authority: &Path,
     identity: Option<(PathBuf, PathBuf)>,
 ) -> Result<TlsConnector, String> {
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates(authority)? {
-        roots.add(certificate).map_err(|error| unusable(authority, &error))?;
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("the provider supports the default versions")
-        .with_root_certificates(roots);
-    let mut config = match identity {
-        None => builder.with_no_client_auth(),
-        Some((certificate, key)) => {
-            let key = PrivateKeyDer::from_pem_file(&key).map_err(|error| unusable(&key, &error))?;
-            let config = builder.with_client_auth_cert(certificates(&certificate)?, key);
-            config.map_err(|error| unusable(&certificate, &error))?
-        }
-    };
+    let own = identity.as_ref().map(|(certificate, key)| (certificate.as_path(), key.as_path()));
+    let mut config = tcp_client_config(authority, own, &OpenSsl).map_err(one_line)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match read.map_err(|error| unusable(file, &error))? {
-        found if found.is_empty() => Err(unusable(file, &"it has no certificate in PEM")),
-        found => Ok(found),
+/// rustls prints the reason of a verifier in its debug form.
+fn handshake_failure(error: std::io::Error) -> Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::Other(reason))) => {
+            Error::Broken(reason.to_string().into())
+        }
+        Some(_) | None => Error::Broken(error.into()),
     }
-}
-
-fn unusable(file: &Path, reason: &dyn Display) -> String {
-    format!("{} cannot be used: {reason}", file.display())
 }
 
 #[cfg(test)]
