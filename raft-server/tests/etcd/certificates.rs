@@ -2,6 +2,7 @@
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use raft_server::kv::messages::Code;
 use raft_server::kv::messages::etcd::{AlarmRequest, Empty};
@@ -161,7 +162,7 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
     assert_eq!(["test", "etcd-ca"].map(|name| port.accepts(Some(name))), [true; 2]);
     // The health check of HAProxy.
     let probe = std::net::TcpStream::connect(port.nodes.address(1)).unwrap();
-    rustix::net::sockopt::set_socket_linger(&probe, Some(std::time::Duration::ZERO)).unwrap();
+    rustix::net::sockopt::set_socket_linger(&probe, Some(Duration::ZERO)).unwrap();
     drop(probe);
     for (name, cause) in [
         (None, "give the client a certificate"),
@@ -181,6 +182,23 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
     });
     assert_eq!(["test", "root"].map(|name| port.accepts(Some(name))), [false, true]);
     assert!(!port.nodes.cluster.log(1).contains("reset by peer"));
+}
+
+/// A client that has renewed its certificate would otherwise lose the calls that it makes at the expiry.
+#[test]
+fn idle_connection_is_closed_in_order_before_its_certificate_expires() {
+    let port = Port::started("etcd_tls_ca = 'etcd-ca.pem'\nclient_identity = 'common-name'");
+    let ends_in_time = |seconds| {
+        let end = SystemTime::now() + Duration::from_secs(seconds);
+        let template = Template::new("short").valid((SystemTime::UNIX_EPOCH.into(), end.into()));
+        let issued = template.signed_by(&port.authority).unwrap();
+        write_certificate(&port.nodes.cluster.path("short"), &issued);
+        let kept_open = "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        let response = port.secure(Some("short"), &version::TLS13, kept_open);
+        response.contains(" 200 ") && SystemTime::now() < end - Duration::from_secs(1)
+    };
+    // A busy machine may need longer to connect.
+    assert!([12, 15, 19].into_iter().any(ends_in_time), "{}", port.nodes.cluster.log(1));
 }
 
 #[test]

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::loaded::Loaded;
+use super::renewed_clients::{Chain, RenewedClients};
 
 /// The longest time between two checks of a connection: the clock of the machine may be corrected.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
@@ -25,6 +26,7 @@ pub(super) struct Current<L = Loaded> {
     /// After a renewal every connection is checked, one after the other: a check takes about a tenth of a
     /// millisecond, and a node may have thousands.
     checks: Arc<Semaphore>,
+    clients: Arc<RenewedClients>,
 }
 
 /// Loaded files that decide about the certificates of others.
@@ -51,7 +53,11 @@ impl Verifies for Loaded {
 
 impl<L> Clone for Current<L> {
     fn clone(&self) -> Self {
-        Self { loaded: Arc::clone(&self.loaded), checks: Arc::clone(&self.checks) }
+        Self {
+            loaded: Arc::clone(&self.loaded),
+            checks: Arc::clone(&self.checks),
+            clients: Arc::clone(&self.clients),
+        }
     }
 }
 
@@ -60,6 +66,7 @@ impl<L: Verifies> Current<L> {
         Self {
             loaded: Arc::new(watch::Sender::new(Arc::new(loaded))),
             checks: Arc::new(Semaphore::new(1)),
+            clients: Arc::default(),
         }
     }
 
@@ -96,6 +103,38 @@ impl<L: Verifies> Current<L> {
                 () = sleep(until_expiry(chain, time).min(CHECK_INTERVAL_MAX)) => {}
             }
         }
+    }
+
+    /// As [`Current::until_refused`], but after an expiry the chain that `renewed` returns counts in place of the
+    /// expired one.
+    pub(super) async fn until_refused_unless_renewed<F: Future<Output = Option<(Chain, Side)>>>(
+        &self,
+        (mut chain, mut side): (Chain, Side),
+        now: impl Fn() -> UnixTime + Copy,
+        renewed: impl Fn() -> F,
+    ) -> String {
+        loop {
+            let since = now();
+            let reason = self.until_refused(&chain, side, now).await;
+            // Time is not the cause: a revocation, or the removal of an authority, takes effect at once.
+            if self.loaded().verify_chain(&chain, side, since).is_err() {
+                return reason;
+            }
+            let Some(next) = renewed().await else { return reason };
+            (chain, side) = next;
+        }
+    }
+
+    /// The same for a client over TCP, whose other connections may show its renewed certificate.
+    pub(super) async fn until_client_refused(
+        &self,
+        chain: &[CertificateDer<'_>],
+        now: impl Fn() -> UnixTime + Copy,
+    ) -> String {
+        let chain: Chain = chain.iter().map(|der| der.clone().into_owned()).collect();
+        let latest = self.clients.note(&chain);
+        let renewed = || std::future::ready(Some((latest.borrow().clone(), Side::Server)));
+        self.until_refused_unless_renewed((chain, Side::Server), now, renewed).await
     }
 }
 
@@ -138,7 +177,7 @@ mod tests {
 
     use super::*;
     use crate::tls::identity::PeerIdentity;
-    use crate::tls::issuer::Template;
+    use crate::tls::issuer::{KeyPair, Template};
 
     #[tokio::test(start_paused = true)]
     async fn connection_is_refused_in_the_second_after_its_certificate_has_expired() {
@@ -157,6 +196,35 @@ mod tests {
             let reason = timeout(2 * LEFT, refused).await.expect("it is refused");
             assert!(reason.contains("/node/1 expired on"), "{reason}");
             assert_eq!(start.elapsed().as_secs(), LEFT.as_secs() + 1);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_outlasts_its_certificate_only_by_a_renewal_with_its_key_and_its_names() {
+        const LEFT: Duration = Duration::from_secs(10);
+        let ca = Template::authority("ca").self_signed().unwrap();
+        let holder = PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) };
+        let old = Template::holder("a", &holder).years(2020, 2500).signed_by(&ca).unwrap();
+        let same_key = |it: Template| it.key(KeyPair::from_pem(&old.key_pem()).unwrap());
+        for (renewed, is_kept) in [
+            (same_key(Template::holder("a", &holder)), true),
+            (same_key(Template::holder("b", &holder)), false),
+            (same_key(Template::holder("a", &holder).host_name("b")), false),
+            (Template::holder("a", &holder), false),
+        ] {
+            let renewed = renewed.years(2020, 2600).signed_by(&ca).unwrap();
+            let identity = old.load(&ca).unwrap();
+            let current = identity.current();
+            let end = identity.not_after().duration_since(std::time::UNIX_EPOCH).unwrap();
+            let start = Instant::now();
+            let now = || UnixTime::since_unix_epoch(end - LEFT + start.elapsed());
+            let chains = [[old.der().clone()], [renewed.der().clone()]];
+            // The second connection ends before the expiry.
+            let (first, _) = tokio::join!(
+                timeout(2 * LEFT, current.until_client_refused(&chains[0], now)),
+                timeout(LEFT / 2, current.until_client_refused(&chains[1], now)),
+            );
+            assert_eq!(first.is_err(), is_kept, "{first:?}");
         }
     }
 }

@@ -37,6 +37,7 @@ mod peer_rules;
 mod peer_verifier;
 mod pem_text;
 mod protocol;
+mod renewed_clients;
 mod revocation;
 mod revocation_list;
 #[cfg(test)]
@@ -67,6 +68,7 @@ pub use own::TlsIdentity;
 pub use peer_rules::{AddressRules, AllowedNames, PeerRules, SERVER_NAME};
 pub use pem_text::read_pem;
 pub use protocol::Protocol;
+pub use renewed_clients::chain_not_after;
 pub use revocation::RevocationLists;
 pub use second_library::{PathFinder, SecondLibrary};
 pub use tcp::{ClientCertificates, TcpCertificate, tcp_server_config};

@@ -163,21 +163,17 @@ impl TlsIdentity {
         (connection, validated): (&Connection, SocketAddr),
         dial: impl Fn() -> F,
     ) -> String {
-        let (mut chain, mut side) = (peer_chain(connection).unwrap_or_default(), connection.side());
-        loop {
-            let since = UnixTime::now();
-            let reason = self.current.until_refused(&chain, side, UnixTime::now).await;
-            // Time is not the cause: a revocation, or the removal of an authority, takes effect at once.
-            if self.current.loaded().verify(&chain, side, since).is_err() {
-                return reason;
+        let presented = |it: &Connection| (peer_chain(it).unwrap_or_default(), it.side());
+        let renewed = || {
+            let dialled = dial();
+            async move {
+                let same = dialled.await.filter(|it| have_same_holder((connection, validated), it));
+                same.as_ref().map(presented)
             }
-            let Some(dialled) =
-                dial().await.filter(|it| have_same_holder((connection, validated), it))
-            else {
-                return reason;
-            };
-            (chain, side) = (peer_chain(&dialled).unwrap_or_default(), dialled.side());
-        }
+        };
+        self.current
+            .until_refused_unless_renewed(presented(connection), UnixTime::now, renewed)
+            .await
     }
 
     /// A warning for operators if the certificate restricts its usage and lacks one that its holder needs:

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use quinn::Side;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -52,9 +51,10 @@ pub fn tcp_server_config(
 }
 
 impl TlsIdentity {
-    /// As [`TlsIdentity::until_refused`], for the certificate chain of a client over TCP.
+    /// As [`TlsIdentity::until_refused`], for the certificate chain of a client over TCP. The connection outlasts
+    /// an expiry if this was also called with a renewed certificate that has the same key and the same names.
     pub async fn until_client_refused(&self, chain: &[CertificateDer<'_>]) -> String {
-        self.current().until_refused(chain, Side::Server, UnixTime::now).await
+        self.current().until_client_refused(chain, UnixTime::now).await
     }
 }
 
@@ -87,7 +87,7 @@ impl TcpCertificate {
     pub async fn until_client_refused(&self, chain: &[CertificateDer<'_>]) -> String {
         match &self.0 {
             Source::Node(identity) => identity.until_client_refused(chain).await,
-            Source::Own(own) => own.until_refused(chain, Side::Server, UnixTime::now).await,
+            Source::Own(own) => own.until_client_refused(chain, UnixTime::now).await,
         }
     }
 

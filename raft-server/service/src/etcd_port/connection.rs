@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -16,11 +16,11 @@ use hyper::service::service_fn;
 use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use raft_server_store::access::Grants;
-use raft_transport_quic::tls::{PeerIdentity, common_name};
+use raft_transport_quic::tls::{PeerIdentity, chain_not_after, common_name};
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 
@@ -44,6 +44,9 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time limit of the head of an HTTP/1.1 request, and of an idle connection between two of them.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(120);
 const HEADERS_MAX: usize = 64;
+/// So long before its certificate expires, a client is told to make further calls on a new connection. Its calls in
+/// progress end in that time, and a client that has renewed its certificate presents that one.
+const RECONNECT_BEFORE_EXPIRY: Duration = Duration::from_secs(10);
 
 /// A node that is excluded from its cluster speaks no HTTP/2. Clients of gRPC send no call to a member to which they
 /// cannot connect, and they repeat no write that was refused. Probes and metrics are served with HTTP/1.1.
@@ -103,7 +106,7 @@ async fn serve(
     let Some(tls) = tls else {
         let grants = port.config.clients.access.grants_without_certificate();
         let caller = Caller::new(grants, from.ip(), port.config.accepts_plain_passwords);
-        return serve_http(stream, Peer::new(Arc::clone(&port), caller, is_local)).await;
+        return serve_http(stream, Peer::new(Arc::clone(&port), caller, is_local), None).await;
     };
     let is_excluded = port.services.is_excluded();
     let tls = if is_excluded { tls.excluded } else { tls.usual };
@@ -135,9 +138,12 @@ async fn serve(
     }
     let peer = Peer::new(Arc::clone(&port), caller, false);
     let certificate = port.config.tls();
+    // A client that connects within that time is not told, so that it does not reconnect again and again.
+    let left = chain_not_after(&chain).and_then(|end| end.duration_since(SystemTime::now()).ok());
+    let reconnect_after = left.and_then(|left| left.checked_sub(RECONNECT_BEFORE_EXPIRY));
     tokio::select! {
         biased;
-        () = serve_http(stream, peer) => {}
+        () = serve_http(stream, peer, reconnect_after) => {}
         reason = certificate.until_client_refused(&chain), if !chain.is_empty() => {
             log_refusal(&port, from, &reason);
         }
@@ -199,7 +205,11 @@ pub(super) fn log_refusal(port: &Port, from: Source, reason: &dyn Display) {
     }
 }
 
-async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, peer: Peer) {
+async fn serve_http(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    peer: Peer,
+    reconnect_after: Option<Duration>,
+) {
     let (mut stopping, ping) = (peer.port.stopping.subscribe(), HeldPing::default());
     let begun = timeout(HANDSHAKE_TIME_MAX, Begun::read(stream, ping.clone())).await;
     let Ok(Some(stream)) = begun else { return };
@@ -214,6 +224,7 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
             biased;
             _ = stopping.wait_for(|stops| *stops).map(drop) => {}
             () = services.until_excluded(), if is_http2 => {}
+            () = sleep(reconnect_after.unwrap_or_default()), if reconnect_after.is_some() => {}
         }
     };
     let connection = async {
