@@ -7,7 +7,7 @@ use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::cluster::Cluster;
 use super::dashboard::overview_with;
-use super::program::finish;
+use super::program::{finish, program};
 use super::tls_files::write_certificate;
 
 const BY_ADDRESS: &str = "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n";
@@ -67,6 +67,29 @@ fn members_with_data_start_although_each_allows_only_the_name_of_the_other() {
     }
     cluster.until_logged(1, "peers refuse this node at 127.0.0.1");
     overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
+}
+
+/// The data directories are on other machines, so a member must not be taken for a new one.
+#[test]
+fn files_of_members_with_different_certificate_settings_pass_the_check_without_their_data() {
+    let cluster = Cluster::new(2);
+    let ca = Template::authority("ca").self_signed().unwrap();
+    std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
+    for (node, name, allowed) in [(1, "a", "cn = ['b']"), (2, "b", "hostname = ['a']")] {
+        let issued = Template::new(name).names(&["127.0.0.1", name]).signed_by(&ca).unwrap();
+        write_certificate(&cluster.path(&format!("node-{node}")), &issued);
+        cluster.configure(node, &format!("peer_identity = 'address'\npeer_allowed_{allowed}\n"));
+    }
+    let check = || finish(program(&["check"]).args([1, 2].map(|node| cluster.config(node))));
+    check().expect(0, &["warning: peers refuse this node", "2 nodes and 0 clients"]);
+
+    for node in [1, 2] {
+        let text = cluster.config_text(node);
+        let is_kept = |line: &&str| !line.starts_with("tls_") && !line.starts_with("peer_allowed_");
+        let text = text.lines().filter(is_kept).collect::<Vec<_>>().join("\n");
+        std::fs::write(cluster.config(node), text.replace("'address'", "'none'")).unwrap();
+    }
+    check().expect(0, &["2 nodes and 0 clients"]);
 }
 
 #[test]

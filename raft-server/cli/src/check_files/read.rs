@@ -90,7 +90,7 @@ impl Files {
         findings.warn(warnings.iter().map(ToString::to_string));
         let key_warning = config.tls.as_ref().and_then(TlsFiles::key_warning);
         findings.warn(key_warning.into_iter().chain(etcd_host_warning(&config)));
-        let loaded = identity::load(&config);
+        let loaded = identity::read(&config);
         if let Some(trust) = TrustFiles::of(&config) {
             findings.warn(trust.read().dependent_authorities());
             findings.problems.extend(stale_lists(path, &trust, config.cluster));

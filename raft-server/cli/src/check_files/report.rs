@@ -32,12 +32,15 @@ pub(crate) fn run(paths: &[PathBuf], above: &Settings) -> Result<String, Failure
             "none of these files is the configuration of a node",
         ));
     };
+    // A node may have no certificate.
+    let is_of_node = |path: &PathBuf| files.nodes.iter().any(|node| node.path == *path);
+    let clients = files.holders.iter().filter(|holder| !is_of_node(&holder.path)).count();
     let counted =
         |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     Ok(format!(
         "the files of {} and {} of cluster {} are valid and agree",
         counted(files.nodes.len(), "node"),
-        counted(files.holders.len() - files.nodes.len(), "client"),
+        counted(clients, "client"),
         first.config.cluster
     ))
 }

@@ -38,9 +38,24 @@ pub enum IdentityError {
     },
 }
 
-/// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files. Under etcd's
-/// rules, a new member of a cluster of several refuses a certificate that peers with the same settings would refuse.
+/// As [`read`], for a start. Under etcd's rules, a new member of a cluster of several refuses a certificate that peers
+/// with the same settings would refuse.
 pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
+    let Some((loader, files)) = read(config)?.zip(config.tls.as_ref()) else { return Ok(None) };
+    let path = files.certificate.display();
+    // The others get a warning. A single member works with any certificate. One that has data may have worked with this
+    // one: its peers may have other settings, and it is enough that one side can dial.
+    let is_new = || matches!(NodeRecord::read(&config.data_dir), Ok(None));
+    let refusal = refusal_by_peers(config, loader.identity());
+    match refusal.filter(|_| config.members.len() > 1 && is_new()) {
+        Some(refusal) => Err(TlsError::Unusable(format!("{path}: {refusal}; {REMEDY}")).into()),
+        None => Ok(Some(loader)),
+    }
+}
+
+/// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files. It does not look
+/// at the data directory.
+pub fn read(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
     let Some(files) = config.tls.clone() else { return Ok(None) };
     let path = files.certificate.display().to_string();
     let (lists, client_ca) = (config.revocation_lists.clone(), config.client_ca.clone());
@@ -54,14 +69,7 @@ pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
         let (cluster, node) = (config.cluster, config.node);
         return Err(IdentityError::NotOurs { cluster, node, path, holder: found });
     }
-    // The others get a warning. A single member works with any certificate. One that has data may have worked with this
-    // one: its peers may have other settings, and it is enough that one side can dial.
-    let is_new = || matches!(NodeRecord::read(&config.data_dir), Ok(None));
-    let refusal = refusal_by_peers(config, loader.identity());
-    match refusal.filter(|_| config.members.len() > 1 && is_new()) {
-        Some(refusal) => Err(TlsError::Unusable(format!("{path}: {refusal}; {REMEDY}")).into()),
-        None => Ok(Some(loader)),
-    }
+    Ok(Some(loader))
 }
 
 /// The identity of the node.
