@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use prost::encoding::{bytes as bytes_field, uint64};
 use raft_server_daemon::data::node_record::NodeRecord;
@@ -111,6 +112,26 @@ fn each_restore_of_one_snapshot_counts_and_deleting_it_discards_nothing() {
     fs::remove_dir_all(members.path("m0.etcd/member")).unwrap();
     members.start(0, "");
     members.assert_value(0, "", "last");
+}
+
+/// A node of release 0.1.2 may have imported a snapshot of the data in `member`, which is another file.
+#[test]
+fn node_without_a_record_of_member_starts_unless_its_release_refused_too() {
+    let (mut members, other) = (Members::new(1), database("of etcd"));
+    members.start(0, "");
+    members.put(0, "own");
+    members.kill(0);
+    NodeRecord::update(&members.path("m0.etcd"), |record| record.member = None).unwrap();
+    fs::remove_file(members.path("m0.etcd/member/raft-server")).unwrap();
+    fs::create_dir(members.path("m0.etcd/member/snap")).unwrap();
+    fs::write(members.path("m0.etcd/member/snap/db"), other).unwrap();
+    let file = fs::File::open(members.path("m0.etcd/member/snap/db")).unwrap();
+    file.set_modified(SystemTime::now() + Duration::from_secs(3600)).unwrap();
+    members.start(0, "");
+    assert!(members.refusal(0).contains("was written or replaced"));
+    file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "own");
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! The data that etcd or `etcdutl snapshot restore` has written: whether a node can begin with it, and in which cluster.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use raft_core::ClusterId;
 use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
+use raft_server_daemon::server::LOG_DIRECTORY;
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
 use super::place::{Initial, Listed, Place};
@@ -92,7 +94,20 @@ impl EtcdData {
                 record.epoch == 0 && record.bootstrap == Some(fingerprint_of(&record.addresses))
             }
         };
-        if is_other { Imported::No } else { Imported::Unknown }
+        // The node may have imported a snapshot of this very data, which the content does not show.
+        let is_refused = is_other && (self.is_restored() || self.is_newer_than_node());
+        if is_refused { Imported::No } else { Imported::Unknown }
+    }
+
+    /// The rule by which release 0.1.2 refuses a start. It only ever spares a node a refusal: what started under that
+    /// release must go on starting.
+    fn is_newer_than_node(&self) -> bool {
+        let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
+        let log = fs::read_dir(self.data_dir.join(ETCD_LOG)).into_iter().flatten().flatten();
+        let files = log.map(|file| file.path()).chain([self.data_dir.join(ETCD_DATABASE)]);
+        let written = files.filter_map(|file| modified(&file)).max();
+        let created = modified(&self.data_dir.join(LOG_DIRECTORY).join("IDENTITY"));
+        written.zip(created).is_some_and(|(written, created)| written > created)
     }
 
     fn advice(&self, initial: &Initial) -> Result<String, String> {
