@@ -44,6 +44,7 @@
 pub mod access;
 mod apply;
 mod error;
+mod etcd_tail;
 pub mod etcd_types;
 mod format;
 #[cfg(any(test, fuzzing))]

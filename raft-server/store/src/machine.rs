@@ -151,7 +151,6 @@ impl KvStateMachine {
         self.store.state.applied
     }
 
-    #[cfg(test)]
     pub(crate) const fn store_mut(&mut self) -> &mut Store {
         &mut self.store
     }
@@ -207,7 +206,7 @@ impl KvStateMachine {
             .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
     }
 
-    fn upgrade(&mut self) -> Result<(), StorageFailure> {
+    pub(crate) fn upgrade(&mut self) -> Result<(), StorageFailure> {
         if !self.store.staged.indexes_changes() {
             self.directory.upgrade(&self.identity).map_err(|error| self.record_failure(&error))?;
             self.store.upgrade();

@@ -72,7 +72,7 @@ fn admit(
     Ok(grants)
 }
 
-fn apply_op(
+pub(super) fn apply_op(
     store: &mut Store,
     id: LogId,
     op: Op,

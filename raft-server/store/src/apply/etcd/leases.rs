@@ -10,7 +10,7 @@ use crate::etcd_types::etcd::TxnRequest;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::{Expire, Lease};
-use crate::etcd_types::{Error, LeaseId};
+use crate::etcd_types::{Code, Error, LeaseId};
 use crate::format::record_keys;
 use crate::format::record_keys::LEASE;
 use crate::storage::staged::Before;
@@ -37,6 +37,17 @@ pub(super) fn revoke(store: &mut Store, id: i64) -> Result<Option<u64>, CallErro
     store.write_for_reads()?;
     let (keys, granted_at) = (next_keys(store, &lease, STEP_KEYS)?, lease.granted_at);
     Ok((!end(store, lease, keys, STEP_KEYS)).then_some(granted_at))
+}
+
+/// Ends a lease in one revision, as etcd does.
+pub(super) fn revoke_at_once(store: &mut Store, id: i64) -> Result<(), CallError> {
+    let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
+    store.write_for_reads()?;
+    let keys = store.database.attached_keys(id, &[], usize::MAX, u64::MAX)?;
+    if end(store, lease, keys, usize::MAX) {
+        return Ok(());
+    }
+    Err(Error::new(Code::ResourceExhausted, "the keys of the lease do not fit one revision").into())
 }
 
 /// Ends the first of these leases, as far as one step reaches.

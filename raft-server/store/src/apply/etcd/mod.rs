@@ -11,6 +11,8 @@ mod leases;
 mod random;
 mod reads;
 mod records;
+mod replay;
 
 pub(crate) use command::apply;
 pub(crate) use follow::apply_part;
+pub(crate) use replay::{Sender, replay};
