@@ -205,6 +205,7 @@ etcd-clients: server ## Run client libraries of etcd against raft-server
 
 etcd-migration: server ## Move data from etcd to three nodes and back; compare it after each move
 	@scripts/etcd/migration.py "$(SERVER)"
+	@scripts/etcd/in_place.py "$(SERVER)"
 
 etcd-live-move: server ## Move a control plane of Kubernetes under load from etcd to three nodes; show the pause
 	@scripts/etcd/live_move.py "$(SERVER)"

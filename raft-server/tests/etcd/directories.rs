@@ -37,6 +37,17 @@ fn message(numbers: &[u64], data: &[u8]) -> Vec<u8> {
 
 /// Replaces `member` by what `etcdutl snapshot restore` writes for a cluster of the first `count` members.
 fn restore(members: &Members, own: usize, count: usize, cluster_id: u64, database: &[u8]) {
+    write_member(members, (own, count), cluster_id, database, &[]);
+}
+
+/// The same after etcd has run there and was killed: its log has puts of `a` with these values, and its database does not.
+fn write_member(
+    members: &Members,
+    (own, count): (usize, usize),
+    cluster_id: u64,
+    database: &[u8],
+    values: &[&str],
+) {
     let id = |member: usize| member as u64 + 1;
     let mut records = vec![(1, message(&[id(own), cluster_id], &[]))];
     for member in 0..count {
@@ -46,6 +57,13 @@ fn restore(members: &Members, own: usize, count: usize, cluster_id: u64, databas
     }
     records.push((3, message(&[1, 1, count as u64], &[])));
     records.push((5, message(&[count as u64, 1], &[])));
+    for (index, value) in (count as u64 + 1..).zip(values) {
+        let mut put = message(&[], b"a");
+        bytes_field::encode(2, &value.as_bytes().to_vec(), &mut put);
+        let mut request = message(&[index], &[]);
+        bytes_field::encode(4, &put, &mut request);
+        records.push((2, message(&[0, 2, index], &request)));
+    }
     let (mut checksum, mut log) = (0, Vec::new());
     for (kind, data) in records {
         checksum = crc32c::crc32c_append(checksum, &data);
@@ -85,6 +103,48 @@ fn restored_members_start_with_their_ids_and_revisions_and_refuse_another_snapsh
     restore(&members, 2, 3, 77, &saved);
     members.start(2, "");
     members.assert_value(2, "", "saved");
+}
+
+#[test]
+fn only_member_of_a_killed_etcd_begins_with_the_writes_in_its_log() {
+    let mut members = Members::new(1);
+    write_member(&members, (0, 1), 77, &database("saved"), &["first", "second"]);
+    for _ in 0..2 {
+        members.start(0, "");
+        members.assert_value(0, "", "second");
+        assert_eq!(range(&members, 0)["header"]["revision"], "4");
+    }
+}
+
+/// The third member has an entry that no majority had. It comes too late for that to count.
+#[test]
+fn members_of_a_stopped_etcd_begin_with_the_latest_log_of_a_majority_and_leave_its_files() {
+    let (mut members, saved) = (Members::new(3), database("saved"));
+    let values = ["stale", "acknowledged", "unacknowledged"];
+    for (member, count) in [2, 1, 3].into_iter().enumerate() {
+        write_member(&members, (member, 3), 77, &saved, &values[..count]);
+    }
+    let files = |members: &Members, member: usize| {
+        let path = members.path(&format!("m{member}.etcd/member"));
+        (count(&path), ["snap/db", "wal/0-0.wal"].map(|name| fs::read(path.join(name)).unwrap()))
+    };
+    let before = [0, 1, 2].map(|member| files(&members, member));
+    members.start(1, "");
+    until_contains(|| members.log(1), "waiting for its other members");
+    members.start(0, "");
+    members.assert_value(1, "", "acknowledged");
+    members.start(2, "");
+    members.assert_value(2, "", "acknowledged");
+    members.put(2, "later");
+    (0..3).for_each(|member| members.start(member, ""));
+    (0..3).for_each(|member| members.assert_value(member, "", "later"));
+    assert_eq!(range(&members, 1)["header"]["cluster_id"], "77");
+    assert!(before == [0, 1, 2].map(|member| files(&members, member)));
+
+    members.kill(1);
+    write_member(&members, (1, 3), 77, &saved, &values);
+    members.start(1, "");
+    assert!(members.refusal(1).contains("was written or replaced"));
 }
 
 #[test]

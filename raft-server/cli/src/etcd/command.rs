@@ -6,12 +6,11 @@ use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
 use raft_server_daemon::config::{self, Config, Settings, Warning};
-use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::process::exit::{Cause, Exit, Failure};
 use raft_server_daemon::process::supervisor::Readiness;
 use raft_server_daemon::terminal::stderr::note;
 
-use super::directory::{Directory, DirectoryFlags};
+use super::directory::{Directory, DirectoryFlags, Prepared};
 use super::given::Given;
 use super::place::{Initial, Place};
 use super::translate::{Translated, translate};
@@ -78,8 +77,8 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
     let (initial, mut notes) = (&translated.initial, translated.notes.clone());
     let configure = |place| configure(place, initial, &settings, flags);
     let mut directory = Directory { path: &translated.data_dir, initial, flags, notes: &mut notes };
-    let record = joining::while_starting(|| directory.prepare(|place| Ok(configure(place)?.0)));
-    let place = record.and_then(|record| place(record, initial, &settings));
+    let prepared = joining::while_starting(|| directory.prepare(|place| Ok(configure(place)?.0)));
+    let place = prepared.and_then(|prepared| place(prepared, initial, &settings));
     let (config, warnings) = place.and_then(configure).inspect_err(|_| {
         // The log has not begun, and the next start would not say where the earlier data is.
         notes.iter().skip(translated.notes.len()).for_each(note);
@@ -115,13 +114,11 @@ fn configure(
 }
 
 /// A data directory that has a node decides, whatever the initial flags say.
-fn place(
-    record: Option<NodeRecord>,
-    initial: &Initial,
-    settings: &Settings,
-) -> Result<Place, Failure> {
-    if let Some(record) = record {
-        return Ok(Place::recorded(record, initial));
+fn place(prepared: Prepared, initial: &Initial, settings: &Settings) -> Result<Place, Failure> {
+    match prepared {
+        Prepared::Node(record) => return Ok(Place::recorded(*record, initial)),
+        Prepared::Joining(place) => return Ok(place),
+        Prepared::Empty => {}
     }
     let listed = initial.listed().map_err(invalid)?;
     if initial.is_new {

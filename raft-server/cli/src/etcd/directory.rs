@@ -12,7 +12,7 @@ use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::superseded::{self, StoppedNode};
 use raft_server_daemon::server::{import_member, open_failure, wait_until_closed};
 
-use super::etcd_data::{EtcdData, Imported};
+use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
 use super::place::{Initial, Place, address_of};
 use crate::recover::continue_alone;
@@ -48,6 +48,15 @@ pub(super) struct Directory<'a> {
     pub(super) notes: &'a mut Vec<String>,
 }
 
+/// What a data directory holds at the start.
+#[derive(Debug)]
+pub(super) enum Prepared {
+    Node(Box<NodeRecord>),
+    /// Data of etcd, with whose cluster another member has continued. The node gets its state from there.
+    Joining(Place),
+    Empty,
+}
+
 /// What has happened to `member` since a node recorded it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Change {
@@ -60,27 +69,31 @@ enum Change {
 }
 
 impl Directory<'_> {
-    /// Returns the record of the node that is to start; `None` if the directory counts as empty.
+    /// Returns what is to start.
     pub(super) fn prepare(
         &mut self,
-        configure: impl FnOnce(Place) -> Result<Config, Failure>,
-    ) -> Result<Option<NodeRecord>, Failure> {
+        configure: impl Fn(Place) -> Result<Config, Failure>,
+    ) -> Result<Prepared, Failure> {
         // Dropped after the stores are closed.
         let _kept = KeptOwner::of(self.path);
         let record = self.record()?;
         match (MemberDirectory::read(self.path), &record) {
             (Ok(found), Some(record)) if self.keeps(record, &found)? => {}
-            (Ok(found), _) => self.replace(record.as_ref(), &found, configure)?,
+            (Ok(found), _) => {
+                if let Some(place) = self.replace(record.as_ref(), &found, configure)? {
+                    return Ok(Prepared::Joining(place));
+                }
+            }
             // The copy for a rollback is no reason for an upgrade to fail.
             (Err(error), Some(record)) if record.member.is_none() => {
                 self.notes.push(format!("`member` is ignored: {error}"));
             }
             (Err(error), _) => return Err(error),
         }
-        let Some(record) = self.record()? else { return Ok(None) };
+        let Some(record) = self.record()? else { return Ok(Prepared::Empty) };
         superseded::reunite(self.path, &record)?;
         self.force(&record)?;
-        self.record()
+        Ok(self.record()?.map_or(Prepared::Empty, |record| Prepared::Node(Box::new(record))))
     }
 
     /// Whether the node goes on with its data. If so, its record states `member` afterwards.
@@ -149,23 +162,23 @@ impl Directory<'_> {
         })
     }
 
-    /// Lets `member` decide what the directory holds. A refusal changes nothing.
+    /// Lets `member` decide what the directory holds. A refusal changes no data. Returns the place of a node that is to join.
     fn replace(
         &mut self,
         record: Option<&NodeRecord>,
         found: &MemberDirectory,
-        configure: impl FnOnce(Place) -> Result<Config, Failure>,
-    ) -> Result<(), Failure> {
+        configure: impl Fn(Place) -> Result<Config, Failure>,
+    ) -> Result<Option<Place>, Failure> {
         let path = self.path.display();
         if let Some(aside) = superseded::find(self.path, found) {
             self.set_aside(record)?;
             self.notes
                 .push(format!("`member` is back, and so is its node from {}", aside.display()));
-            return superseded::bring_back(self.path, &aside);
+            return superseded::bring_back(self.path, &aside).map(|()| None);
         }
         let Some(content_hash) = found.database else {
             if found.mark.is_none() && !self.path.join(ETCD_LOG).exists() {
-                return self.set_aside(record);
+                return self.set_aside(record).map(|()| None);
             }
             return Err(refusal(format!(
                 "`member` in {path} is incomplete: it has no database of etcd, and the files of its node are not \
@@ -182,22 +195,40 @@ impl Directory<'_> {
                  member/raft-server"
             )));
         }
-        let place = data.place(self.initial, self.flags.is_forced).map_err(|message| {
-            let first = "Before an import, move IDENTITY, log, store and snapshots out of the data directory. ";
-            refusal(format!("{}{message}", if record.is_some() { first } else { "" }))
-        })?;
+        let beginning = data.beginning(self.initial, self.flags.is_forced, &configure)?;
+        let (place, port) = match beginning {
+            Beginning::Import(place, port) => (place, port),
+            Beginning::Join(place) => {
+                self.set_aside(record)?;
+                self.notes.push(format!(
+                    "the cluster has begun with the data of another member of etcd, which this node receives. \
+                     `member` in {path} stays as it is"
+                ));
+                return Ok(Some(place));
+            }
+            Beginning::Refuse(message) => {
+                let first = "Before an import, move IDENTITY, log, store and snapshots out of the data directory. ";
+                return Err(refusal(format!(
+                    "{}{message}",
+                    if record.is_some() { first } else { "" }
+                )));
+            }
+        };
         let config = configure(place)?;
         self.set_aside(record)?;
-        let summary = import_member(&config, content_hash)?;
+        let member = data.member_data(content_hash);
+        let summary = import_member(&config, member)?;
         wait_until_closed(self.path, CLOSING_TIME_MAX);
+        drop(port);
         self.notes.push(format!(
-            "the node begins with etcd's data in {path}: {} keys at revision {}, and {} members",
+            "the node begins with etcd's data in {path}: {} keys at revision {}, {} further entries of its log, and {} members",
             summary.keys,
             summary.revision.get(),
+            member.tail.len(),
             config.members.len()
         ));
         // The mark follows the import, so that it never lacks its node.
-        self.record()?.map_or(Ok(()), |record| self.keeps(&record, found).map(drop))
+        self.record()?.map_or(Ok(None), |record| self.keeps(&record, found).map(|_| None))
     }
 
     /// The flag acts once. etcd repeats it at each start, and so splits a cluster that has grown again.

@@ -1,15 +1,20 @@
 //! The data that etcd or `etcdutl snapshot restore` has written: whether a node can begin with it, and in which cluster.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use raft_core::ClusterId;
+use raft_server_daemon::config::Config;
 use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
-use raft_server_daemon::server::LOG_DIRECTORY;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::server::{Gathering, LOG_DIRECTORY, MemberData};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
-use super::place::{Initial, Listed, Place};
+use super::election::{Election, Outcome, Rank, Statement};
+use super::joining::place_in;
+use super::place::{Initial, Listed, Place, address_of};
 use super::url::Url;
 
 /// The token of the printed import, in place of that of the flags, which members that have joined later do not know.
@@ -19,10 +24,25 @@ const TOKEN: &str = "imported";
 #[derive(Debug)]
 pub(super) struct EtcdData {
     data_dir: PathBuf,
+    /// The path of the database.
+    file: PathBuf,
+    /// Keeps etcd from starting on the directory, and adding to a log that the other members have compared.
+    _locked: EtcdDatabase,
     /// Those of the database.
     members: Vec<EtcdMember>,
     /// The log, or why it cannot be used.
     log: Result<EtcdLog, String>,
+}
+
+/// How a node begins on the data.
+#[derive(Debug)]
+pub(super) enum Beginning {
+    /// It imports the data. The other members wait while the port is open.
+    Import(Place, Option<Gathering>),
+    /// It joins the cluster that has begun with the data of another member.
+    Join(Place),
+    /// It might lack writes. The message has the command for an import by hand.
+    Refuse(String),
 }
 
 /// Whether a node without a record of `member` was imported from it.
@@ -37,15 +57,28 @@ pub(super) enum Imported {
 impl EtcdData {
     /// Reads the members and the log, which is in `wal_dir` if there is one.
     pub(super) fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self, String> {
-        let path = data_dir.join(ETCD_DATABASE);
+        let data = Self::read_with(data_dir, data_dir.join(ETCD_DATABASE), wal_dir)?;
+        // etcd may have stopped before a snapshot from its leader became its database.
+        let incomplete = data.log.as_ref().ok().filter(|log| !log.is_complete());
+        let received = incomplete
+            .map(|log| data.file.with_file_name(format!("{:016x}.snap.db", log.snapshot_index)));
+        match received.filter(|file| file.is_file()) {
+            Some(file) => {
+                Ok(Self { _locked: data._locked, ..Self::read_with(data_dir, file, wal_dir)? })
+            }
+            None => Ok(data),
+        }
+    }
+
+    fn read_with(data_dir: &Path, file: PathBuf, wal_dir: Option<&Path>) -> Result<Self, String> {
         let unusable = |path: &Path, error: EtcdSnapshotError| {
             format!("{} cannot be used: {error}", path.display())
         };
-        let read = EtcdDatabase::open(&path).and_then(|it| Ok((it.members()?, it.applied()?)));
-        let (members, applied) = read.map_err(|error| unusable(&path, error))?;
+        let read = EtcdDatabase::open(&file).and_then(|it| Ok((it.members()?, it.applied()?, it)));
+        let (members, applied, database) = read.map_err(|error| unusable(&file, error))?;
         let path = wal_dir.map_or_else(|| data_dir.join(ETCD_LOG), Path::to_owned);
         let log = EtcdLog::read(&path, applied).map_err(|error| unusable(&path, error));
-        Ok(Self { data_dir: data_dir.to_owned(), members, log })
+        Ok(Self { data_dir: data_dir.to_owned(), file, _locked: database, members, log })
     }
 
     /// Whether a restore has written it, and etcd has acknowledged nothing since.
@@ -53,26 +86,57 @@ impl EtcdData {
         self.log.as_ref().is_ok_and(|log| log.restored_members().is_some())
     }
 
-    /// The place of the node that begins with the database; with `is_forced`, as the only member. The ids depend on the
-    /// id of etcd's cluster, and so on its token. The error has the command for an import by hand.
-    pub(super) fn place(&self, initial: &Initial, is_forced: bool) -> Result<Place, String> {
-        let place = self.log.as_ref().map_err(String::clone).and_then(|log| {
-            let listed = founders(log, &self.members, initial, is_forced)?;
-            let first = Place::first(&listed, &format!("etcd {:x}", log.cluster_id));
-            // Clients see the two halves combined by exclusive or, which gives etcd's id.
-            let high = first.cluster.0 >> 64;
-            let cluster = ClusterId((high << 64) | (high ^ u128::from(log.cluster_id)));
-            Ok(Place { cluster, bootstrap: false, ..first })
-        });
-        place.map_err(|reason| {
+    /// What an import reads.
+    pub(super) fn member_data(&self, content_hash: u64) -> MemberData<'_> {
+        let used = self.log.as_ref().ok().filter(|_| !self.is_restored());
+        let tail = used.map(|log| log.tail.as_slice()).unwrap_or_default();
+        MemberData { file: &self.file, content_hash, tail }
+    }
+
+    /// Decides how the node begins, with the other members if one of them may have later writes.
+    /// With `is_forced` this is the only member.
+    pub(super) fn beginning(
+        &self,
+        initial: &Initial,
+        is_forced: bool,
+        configure: &dyn Fn(Place) -> Result<Config, Failure>,
+    ) -> Result<Beginning, Failure> {
+        let refuse = |reason: &str| {
             let advice = self.advice(initial).unwrap_or_else(|obstacle| {
                 format!("`raft-server import` converts it, but {obstacle}; see moving-from-etcd.md in the manual")
             });
-            format!(
+            Beginning::Refuse(format!(
                 "{} holds data of etcd, which stays as it is. A node that began with it might lack writes: {reason}. \
                  {advice}",
                 self.data_dir.display()
-            )
+            ))
+        };
+        let log = match &self.log {
+            Ok(log) => log,
+            Err(reason) => return Ok(refuse(reason)),
+        };
+        let memberships = log.memberships(&self.members);
+        let members = log.restored_members().unwrap_or(&memberships[0][..]);
+        let listed = match founders(log.member_id, members, initial, is_forced) {
+            Ok(listed) => listed,
+            Err(reason) => return Ok(refuse(&reason)),
+        };
+        let (place, election) = (|| place_of(&listed, log), election(log, &memberships, initial));
+        if self.is_restored() || election.is_won_alone() || is_forced && log.is_complete() {
+            return Ok(Beginning::Import(place(), None));
+        }
+        if is_forced || election.addresses.is_empty() {
+            return Ok(refuse(
+                "its database and its log lack entries, or do not name it as a voter",
+            ));
+        }
+        Ok(match election.hold(&configure(place())?)? {
+            Outcome::Won(port) => Beginning::Import(place(), Some(port)),
+            Outcome::Running(cluster) => {
+                let own = [&listed.own[..], &initial.advertised[..]].concat();
+                Beginning::Join(place_in(&cluster, &own)?)
+            }
+            Outcome::Undecided(reason) => refuse(&reason),
         })
     }
 
@@ -118,7 +182,7 @@ impl EtcdData {
             (steps.to_owned(), quoted(&self.data_dir.join(ETCD_DATABASE)))
         } else {
             let steps = format!(
-                "Its {} members move together, and import the same file. Stop their clients, and then all of them. \
+                "To move its {} members by hand, import the same file on all. Stop their clients, and then all of them. \
                  Copy {ETCD_DATABASE} of the one that has stopped last, or a file of `etcdctl snapshot save`, to \
                  etcd.db on every machine. Each member prints a command of its own; run this one here",
                 members.len()
@@ -135,29 +199,44 @@ impl EtcdData {
     }
 }
 
-/// The members of the new cluster, if the log proves that the database has every write that etcd would serve.
+/// The ids depend on the id of etcd's cluster, and so on its token.
+fn place_of(listed: &Listed, log: &EtcdLog) -> Place {
+    let first = Place::first(listed, &format!("etcd {:x}", log.cluster_id));
+    // Clients see the two halves combined by exclusive or, which gives etcd's id.
+    let high = first.cluster.0 >> 64;
+    let cluster = ClusterId((high << 64) | (high ^ u128::from(log.cluster_id)));
+    Place { cluster, bootstrap: false, ..first }
+}
+
+/// The part of the member with this log. It is a candidate if it is a voter and can apply its whole log.
+fn election(log: &EtcdLog, memberships: &[Vec<EtcdMember>], initial: &Initial) -> Election {
+    let voters = |members: &Vec<EtcdMember>| -> BTreeSet<u64> {
+        members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect()
+    };
+    let voters: Vec<_> = memberships.iter().map(voters).collect();
+    let own = Rank { last: log.last, member: log.member_id };
+    let choice = (log.is_complete() && voters[0].contains(&own.member)).then_some(own);
+    let others = memberships.iter().flatten().filter(|it| it.id != own.member);
+    // The flags of a member that has only begun to catch up know more than its log.
+    let of_flags = initial.listed().map(|it| it.others).unwrap_or_default();
+    let others = others.filter_map(|it| urls(it).ok()).chain(of_flags);
+    let addresses: BTreeSet<_> = others.map(|urls| address_of(&urls)).collect();
+    Election {
+        statement: Statement { cluster: log.cluster_id, own, choice, has_won: false },
+        voters,
+        addresses: addresses.into_iter().collect(),
+    }
+}
+
+/// The members of the new cluster if it begins here: this one, and the voters. A learner would count toward the quorum.
 fn founders(
-    log: &EtcdLog,
-    stored: &[EtcdMember],
+    own_id: u64,
+    members: &[EtcdMember],
     initial: &Initial,
     is_forced: bool,
 ) -> Result<Listed, String> {
-    let restored = log.restored_members();
-    let (own, mut others): (Vec<_>, Vec<_>) =
-        restored.unwrap_or(stored).iter().partition(|member| member.id == log.member_id);
-    if is_forced {
-        others.clear();
-    } else if own.is_empty() || restored.is_none() && !others.is_empty() {
-        return Err("another member may have later ones".to_owned());
-    }
-    // With `--force-new-cluster`, etcd discards what it does not know to be committed.
-    let (index, flag) =
-        if is_forced { (log.commit, " with --force-new-cluster") } else { (log.last.1, "") };
-    if restored.is_none() && !log.is_applied_up_to(index) {
-        return Err(format!(
-            "its log has entries that its database lacks, until etcd is started{flag} and stopped cleanly"
-        ));
-    }
+    let (own, mut others): (Vec<_>, Vec<_>) = members.iter().partition(|it| it.id == own_id);
+    others.retain(|it| !is_forced && !it.is_learner);
     let own = own.first().copied().map(urls).transpose()?.unwrap_or_default();
     // A restore without flags names localhost, where no member that is added later would find this one.
     let is_unnamed = own.is_empty() || others.is_empty() && own.iter().all(Url::is_loopback);
@@ -197,7 +276,12 @@ mod tests {
 
     fn stored() -> [EtcdMember; 2] {
         [(8, "b", "http://10.0.0.2:1"), (7, "a", "http://10.0.0.1:1")].map(|(id, name, url)| {
-            EtcdMember { id, name: name.to_owned(), peer_urls: vec![url.to_owned()] }
+            EtcdMember {
+                id,
+                name: name.to_owned(),
+                peer_urls: vec![url.to_owned()],
+                is_learner: false,
+            }
         })
     }
 
@@ -219,20 +303,17 @@ mod tests {
 
     /// A member that joins replays the time at which another member was the only one.
     #[test]
-    fn used_directory_is_taken_from_an_only_member_with_a_complete_database_or_by_force() {
-        let (mut log, stored, initial) = (EtcdLog::default(), stored(), initial(""));
+    fn only_the_only_voter_with_all_its_entries_needs_no_other_member() {
+        let (mut log, mut stored, initial) = (EtcdLog::default(), stored(), initial(""));
         log.member_id = 7;
-        let others = |log: &EtcdLog, stored: &[EtcdMember], is_forced| {
-            founders(log, stored, &initial, is_forced).ok().map(|it| it.others.len())
+        let is_alone = |log: &EtcdLog, stored: &[EtcdMember]| {
+            election(log, &log.memberships(stored), &initial).is_won_alone()
         };
-        assert_eq!(others(&log, &stored[1..], false), Some(0));
-        assert_eq!((others(&log, &stored, false), others(&log, &stored[..1], false)), (None, None));
+        assert!(is_alone(&log, &stored[1..]));
+        assert!(!is_alone(&log, &stored) && !is_alone(&log, &stored[..1]) && !is_alone(&log, &[]));
+        stored[0].is_learner = true;
+        assert!(is_alone(&log, &stored));
         log.last = (2, 1);
-        assert_eq!(
-            (others(&log, &stored[1..], false), others(&log, &stored, true)),
-            (None, Some(0))
-        );
-        log.commit = 1;
-        assert_eq!(others(&log, &stored, true), None);
+        assert!(!is_alone(&log, &stored));
     }
 }

@@ -84,7 +84,8 @@ fn has_begun(cluster: &ClusterMembers) -> bool {
     cluster.version.get() > 0
 }
 
-fn place_in(cluster: &ClusterMembers, own: &[Url]) -> Result<Place, Failure> {
+/// The place of the member with these URLs, which has not run before.
+pub(super) fn place_in(cluster: &ClusterMembers, own: &[Url]) -> Result<Place, Failure> {
     const ANEW: &str = "To begin another cluster, first stop all members of this one";
     let is_own = |address: &str| own.iter().any(|url| url.address().eq_ignore_ascii_case(address));
     let url = own.first().map_or("", |url| &url.text);
@@ -97,7 +98,7 @@ fn place_in(cluster: &ClusterMembers, own: &[Url]) -> Result<Place, Failure> {
     };
     if found.has_started {
         let message = format!(
-            "the member with the peer URL {url} has run before, and this data directory is empty: correct \
+            "the member with the peer URL {url} has run before, and this data directory has no node: correct \
              --data-dir or, if the data is lost, run `etcdctl member remove {:x}` and `etcdctl member add`. If a \
              majority has lost its data, first run `raft-server recover` at a member that has kept it. {ANEW}",
             found.node.get()

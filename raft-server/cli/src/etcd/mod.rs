@@ -3,6 +3,7 @@
 mod auto_tls;
 mod command;
 mod directory;
+mod election;
 mod etcd_data;
 mod flag;
 mod given;

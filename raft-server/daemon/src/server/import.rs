@@ -3,17 +3,18 @@
 use std::fs;
 use std::path::Path;
 
-use raft_core::Term;
 use raft_core::ports::SnapshotSource;
+use raft_core::{LogId, Term};
 use raft_server_node::Origin;
 use raft_server_store::access::LOCKED;
-use raft_server_store::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
+use raft_server_store::{
+    EtcdDatabase, EtcdEntry, EtcdSnapshot, EtcdSnapshotError, ImportedSummary, KvStateMachine,
+};
 use raft_storage::data_directory;
 
 use super::failure::open_failure;
 use super::restore::{Beginning, check_empty, check_space, create, write};
 use crate::config::Config;
-use crate::data::member_directory::ETCD_DATABASE;
 use crate::data::node_record::imported_fingerprint;
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::progress::{Progress, Reached};
@@ -21,6 +22,36 @@ use crate::terminal::stderr::note;
 
 /// The directory in the draft in which the records are sorted.
 const SCRATCH_DIRECTORY: &str = "sorting";
+
+/// The data of a stopped member of etcd, or of a restored one.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberData<'a> {
+    /// Its database.
+    pub file: &'a Path,
+    /// Each member has a file of its own, so they compare this hash of the content.
+    pub content_hash: u64,
+    /// The entries of its log that the database lacks.
+    pub tail: &'a [EtcdEntry],
+}
+
+impl MemberData<'_> {
+    fn hash(&self) -> Vec<u8> {
+        let ends = self.tail.first().into_iter().chain(self.tail.last());
+        let numbers = ends.flat_map(|entry| [entry.term, entry.index]);
+        [self.content_hash].into_iter().chain(numbers).flat_map(u64::to_be_bytes).collect()
+    }
+
+    fn replay(&self, store: &mut KvStateMachine) -> Result<LogId, Failure> {
+        let failed = |reason: String| {
+            let advice = "Start etcd once more on all members, stop it cleanly, and try again";
+            let file = self.file.display();
+            Failure::new(Exit::Storage, format!("{file} cannot be imported: {reason}. {advice}"))
+        };
+        let alarms = EtcdDatabase::open(self.file).and_then(|it| it.alarms());
+        let alarms = alarms.map_err(|error| failed(error.to_string()))?;
+        store.replay_etcd(&alarms, self.tail).map_err(|failure| failed(failure.reason))
+    }
+}
 
 /// Creates the content of the data directory that the configuration names, as a restore does. Returns what the
 /// snapshot contains. `is_followed`: the cluster goes on to follow the one that saved it.
@@ -37,20 +68,19 @@ pub fn import(
     import_as(config, file, None, skipped_revisions, chosen_floor, is_followed)
 }
 
-/// Imports the database in `member` of the data directory, with its revisions. Each member has a file of its own, so
-/// they compare the hash of the content.
+/// Imports the data of a member, with its revisions. Returns what its database contains.
 ///
 /// # Errors
-/// As [`import`].
-pub fn import_member(config: &Config, content_hash: u64) -> Result<ImportedSummary, Failure> {
-    import_as(config, &config.data_dir.join(ETCD_DATABASE), Some(content_hash), 0, None, false)
+/// As [`import`], and when an entry of the tail cannot be applied.
+pub fn import_member(config: &Config, member: MemberData<'_>) -> Result<ImportedSummary, Failure> {
+    import_as(config, member.file, Some(member), 0, None, false)
 }
 
-/// Without a `content_hash`, the members compare the hash of the file.
+/// Without a `member`, the members compare the hash of the file.
 fn import_as(
     config: &Config,
     file: &Path,
-    content_hash: Option<u64>,
+    member: Option<MemberData<'_>>,
     skipped_revisions: u64,
     chosen_floor: Option<Term>,
     is_followed: bool,
@@ -71,7 +101,7 @@ fn import_as(
     };
     let snapshot =
         EtcdSnapshot::open(file, shown("verifying")).map_err(failed)?.followed(is_followed);
-    if !snapshot.is_verified() && content_hash.is_none() {
+    if !snapshot.is_verified() && member.is_none() {
         note(format_args!("{} has no hash: only its structure is checked", file.display()));
     }
     create(&config.data_dir, |draft| {
@@ -89,8 +119,7 @@ fn import_as(
             let users = snapshot.users().map_err(failed)?.users;
             let has_locked = users.iter().any(|user| user.password_hash == LOCKED);
             let locked: &[u8] = if has_locked { b"locked" } else { b"" };
-            let hash = content_hash
-                .map_or_else(|| snapshot.hash().to_vec(), |it| it.to_be_bytes().to_vec());
+            let hash = member.map_or_else(|| snapshot.hash().to_vec(), |it| it.hash());
             let source = [&hash[..], mark, locked].concat();
             let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &source);
             let (last, origin) = (summary.applied, Origin::of(&fingerprint.to_be_bytes()));
@@ -102,7 +131,10 @@ fn import_as(
                 origin,
                 chosen_floor,
             };
-            write(draft, config, &mut state, &beginning).map(|()| summary)
+            let behind = member.filter(|it| !it.tail.is_empty());
+            let advance =
+                |store: &mut KvStateMachine| behind.map_or(Ok(last), |it| it.replay(store));
+            write(draft, config, &mut state, &beginning, advance).map(|()| summary)
         });
         // Once the draft is published, nothing would remove the scratch files after a crash. What cannot be removed
         // of a draft that has failed is removed by the next attempt.

@@ -6,6 +6,7 @@ mod directory;
 mod environment;
 mod etcd_port;
 mod failure;
+mod gathering;
 mod import;
 mod insights;
 mod joining;
@@ -26,7 +27,8 @@ mod tcp_fallback;
 pub use environment::{AdjustPort, Connect, Data, Environment};
 pub use etcd_port::{check as check_etcd_files, check_certificate as check_etcd_certificate};
 pub use failure::{open_failure, store_failure};
-pub use import::{import, import_member};
+pub use gathering::{Gathering, Heard};
+pub use import::{MemberData, import, import_member};
 pub use joining::ask_for_members;
 pub use member_list::{MembersOf, difference};
 pub use open::{

@@ -225,8 +225,12 @@ pub(super) fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord 
 
 /// Creates the directory whose deletion resets the node. The record exists by then, so a mark never lacks its node.
 fn create_member(config: &Config) -> Result<Option<MemberDirectory>, Failure> {
-    if !config.creates_member || config.data_dir.join(ETCD_DATABASE).exists() {
+    if !config.creates_member {
         return Ok(None);
+    }
+    // The node gets its state from another member of that etcd.
+    if config.data_dir.join(ETCD_DATABASE).exists() {
+        return MemberDirectory::read(&config.data_dir).map(Some);
     }
     let mark = fastrand::u64(..);
     write_mark(&config.data_dir, mark)?;

@@ -65,7 +65,7 @@ pub fn restore(
     let origin = Origin::of(shared.map(u64::to_be_bytes).as_flattened());
     let beginning =
         Beginning { last, size_bytes, skipped_revisions, fingerprint, origin, chosen_floor };
-    create(&config.data_dir, |draft| write(draft, config, &mut *reader, &beginning))?;
+    create(&config.data_dir, |draft| write(draft, config, &mut *reader, &beginning, |_| Ok(last)))?;
     Ok(summary)
 }
 
@@ -122,12 +122,13 @@ pub fn unusable(file: &Path, reason: &dyn Display) -> Failure {
 }
 
 /// Writes the data of a node whose log begins after the snapshot, with the members of the
-/// configuration.
+/// configuration. `advance` may apply more to the store, and returns the entry that its durable state covers.
 pub(super) fn write(
     directory: &Path,
     config: &Config,
     source: &mut dyn SnapshotSource,
     beginning: &Beginning,
+    advance: impl FnOnce(&mut KvStateMachine) -> Result<LogId, Failure>,
 ) -> Result<(), Failure> {
     let Beginning { last, size_bytes, skipped_revisions, fingerprint, origin, chosen_floor } =
         *beginning;
@@ -146,6 +147,7 @@ pub(super) fn write(
     let imported = store.import_skipping(last, &mut shown, skipped_revisions);
     drop(shown);
     imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
+    let last = advance(&mut store)?;
     let unwritable = |error| Failure::with_sources(Exit::Storage, &error);
     log.recover().map_err(unwritable)?;
     let founders = origin.mark(first_membership(&config.members));

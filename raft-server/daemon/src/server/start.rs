@@ -135,7 +135,10 @@ pub async fn start_until_signal(
 }
 
 /// Loads the certificate of the node, and again whenever its files change.
-fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdentity, Failure> {
+pub(super) fn load_certificate(
+    config: &Config,
+    tasks: &mut JoinSet<()>,
+) -> Result<TlsIdentity, Failure> {
     let unusable = |error: identity::IdentityError| Failure::new(Exit::Config, error);
     let tls = match identity::load(config).map_err(unusable)?.zip(TrustFiles::of(config)) {
         Some((loader, trust)) => {

@@ -3,11 +3,13 @@
 use std::fs::File;
 use std::path::Path;
 
+use prost::Message;
 use ring::digest::{Context, SHA256};
 
 use super::bolt::BoltFile;
 use super::error::EtcdSnapshotError as Error;
 use super::schema;
+use crate::etcd_types::etcd::AlarmMember;
 
 /// A member, as etcd stores it in its database and in its log.
 #[doc(hidden)]
@@ -22,6 +24,9 @@ pub struct EtcdMember {
     /// Where the other members dial it.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
+    /// Whether it has no vote.
+    #[serde(default, rename = "isLearner")]
+    pub is_learner: bool,
 }
 
 /// The database of a stopped member, or a snapshot. etcd cannot open it meanwhile.
@@ -50,6 +55,19 @@ impl EtcdDatabase {
             Ok(())
         })?;
         Ok(members)
+    }
+
+    /// Its alarms.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn alarms(&self) -> Result<Vec<AlarmMember>, Error> {
+        let mut alarms = Vec::new();
+        self.0.for_each(schema::ALARMS, |key, _| {
+            alarms.push(AlarmMember::decode(key).map_err(|_| invalid(schema::ALARMS, key))?);
+            Ok(())
+        })?;
+        Ok(alarms)
     }
 
     /// The index of the last entry of etcd's log that it contains; zero if it states none.

@@ -24,8 +24,10 @@ pub(super) const USERS: &str = "authUsers";
 pub(super) const ROLES: &str = "authRoles";
 /// Each value is JSON, with `name` and `peerURLs`.
 pub(super) const MEMBERS: &str = "members";
+/// Each key is an `AlarmMember`.
+pub(super) const ALARMS: &str = "alarm";
 /// The buckets about the members, which a new cluster does not take over.
-pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_removed"];
+pub(super) const OF_MEMBERS: [&str; 4] = [ALARMS, "cluster", MEMBERS, "members_removed"];
 
 /// Ascending.
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];

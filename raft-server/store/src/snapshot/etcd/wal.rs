@@ -21,6 +21,11 @@ const CHECKSUM: i64 = 4;
 const SNAPSHOT: i64 = 5;
 /// The kind of an entry that adds or removes one member.
 const MEMBERSHIP_CHANGE: i32 = 1;
+/// The kinds of such a change, besides those that add a voter or a learner.
+const REMOVE: i32 = 1;
+const UPDATE: i32 = 2;
+/// A write that is interrupted leaves whole sectors of the file as they were: zero.
+const SECTOR_BYTES: u64 = 512;
 /// The most bytes of a record. A request of etcd has 1.5 MiB unless it is configured otherwise.
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 
@@ -43,7 +48,8 @@ pub struct EtcdLog {
     /// Changes with every record.
     pub checksum: u32,
     applied: u64,
-    snapshot_index: u64,
+    /// The index of its latest snapshot.
+    pub snapshot_index: u64,
     /// The members that the entries of the first term add, from the first entry on.
     founders: Vec<EtcdMember>,
 }
@@ -102,6 +108,10 @@ struct Snapshot {
 
 #[derive(Clone, PartialEq, Message)]
 struct MembershipChange {
+    #[prost(int32, tag = "2")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    member_id: u64,
     /// The member, as JSON.
     #[prost(bytes = "vec", tag = "4")]
     context: Vec<u8>,
@@ -111,7 +121,7 @@ impl EtcdLog {
     /// Reads all records, and keeps the entries after `applied`, the last index in the member's database.
     ///
     /// # Errors
-    /// When there is no log, or a record is damaged or incomplete. etcd repairs an incomplete last record at its start.
+    /// When there is no log, or a record is damaged. An incomplete last record is ignored: it was never acknowledged.
     pub fn read(directory: &Path, applied: u64) -> Result<Self, Error> {
         let mut paths = Vec::new();
         for entry in fs::read_dir(directory).map_err(Error::Read)? {
@@ -120,7 +130,7 @@ impl EtcdLog {
         paths.retain(|path| path.extension().is_some_and(|it| it == "wal") && path.is_file());
         paths.sort();
         let mut log = Self { applied, ..Self::default() };
-        paths.iter().try_for_each(|path| log.read_file(path))?;
+        paths.iter().try_for_each(|path| log.read_file(path, paths.last() == Some(path)))?;
         if log.member_id == 0 {
             return Err(Error::damaged("it names no member"));
         }
@@ -136,18 +146,28 @@ impl EtcdLog {
         is_restored.then_some(&self.founders[..])
     }
 
-    /// Whether the database has the effect of every entry up to this index.
+    /// Whether the database and the tail together have every entry.
     #[must_use]
-    pub fn is_applied_up_to(&self, index: u64) -> bool {
-        let needed = self.tail.iter().take_while(|entry| entry.index <= index);
-        let without_effect = needed.take_while(|entry| entry.data.is_empty()).count() as u64;
-        let has_gap = self.tail.first().is_some_and(|first| first.index - 1 != self.applied);
-        self.snapshot_index <= self.applied
-            && !has_gap
-            && index <= self.applied.saturating_add(without_effect)
+    pub fn is_complete(&self) -> bool {
+        let missing = self.last.1.saturating_sub(self.applied);
+        self.tail.len() as u64 == missing
     }
 
-    fn read_file(&mut self, path: &Path) -> Result<(), Error> {
+    /// The members after the whole log, given those of the database. If the last change is not known to be committed,
+    /// the members before it follow: etcd may still have counted their votes.
+    #[must_use]
+    pub fn memberships(&self, stored: &[EtcdMember]) -> Vec<Vec<EtcdMember>> {
+        let (mut members, mut before) = (stored.to_vec(), None);
+        for entry in self.tail.iter().filter(|entry| entry.kind == MEMBERSHIP_CHANGE) {
+            before = (entry.index > self.commit).then(|| members.clone());
+            if let Ok(change) = MembershipChange::decode(&entry.data[..]) {
+                change.apply(&mut members);
+            }
+        }
+        [members].into_iter().chain(before).collect()
+    }
+
+    fn read_file(&mut self, path: &Path, is_last: bool) -> Result<(), Error> {
         let mut file = BufReader::new(File::open(path).map_err(Error::Read)?);
         let (mut offset, mut frame) = (0, Vec::new());
         loop {
@@ -169,6 +189,9 @@ impl EtcdLog {
             let bytes = usize::try_from(length).ok().and_then(|length| frame.get(..length));
             let record = bytes.and_then(|bytes| Record::decode(bytes).ok());
             if record.and_then(|record| self.add(&record)).is_none() {
+                if is_last && length <= RECORD_BYTES_MAX && is_torn(&frame, length, offset + 8) {
+                    return Ok(());
+                }
                 let path = path.display();
                 return Err(Error::damaged(format!("{path} has no valid record at byte {offset}")));
             }
@@ -179,14 +202,15 @@ impl EtcdLog {
     /// `None` if the record is invalid.
     fn add(&mut self, record: &Record) -> Option<()> {
         // Each file begins with the checksum of the files before it, which etcd may have removed.
-        self.checksum = if record.kind == CHECKSUM && self.checksum == 0 {
+        let checksum = if record.kind == CHECKSUM && self.checksum == 0 {
             record.checksum
         } else {
             crc32c::crc32c_append(self.checksum, &record.data)
         };
-        if self.checksum != record.checksum {
+        if checksum != record.checksum {
             return None;
         }
+        self.checksum = checksum;
         let data = &record.data[..];
         match record.kind {
             METADATA => {
@@ -201,7 +225,11 @@ impl EtcdLog {
             SNAPSHOT => {
                 let Snapshot { index, term } = Snapshot::decode(data).ok()?;
                 self.snapshot_index = self.snapshot_index.max(index);
-                self.last = self.last.max((term, index));
+                // A snapshot from the leader replaces the log.
+                if (term, index) > self.last {
+                    self.last = (term, index);
+                    self.tail.clear();
+                }
             }
             CHECKSUM => {}
             _ => return None,
@@ -223,6 +251,35 @@ impl EtcdLog {
     }
 }
 
+impl MembershipChange {
+    /// etcd refuses a change that repeats the id or a URL of another member.
+    fn apply(&self, members: &mut Vec<EtcdMember>) {
+        let context: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
+        let is_promotion = context["isPromote"] == true;
+        let stated = serde_json::from_value::<EtcdMember>(context).ok().filter(|stated| {
+            let others = members.iter().filter(|it| it.id != self.member_id);
+            !others.flat_map(|it| &it.peer_urls).any(|url| stated.peer_urls.contains(url))
+        });
+        match (members.iter().position(|it| it.id == self.member_id), self.kind, stated) {
+            (Some(place), REMOVE, _) => drop(members.remove(place)),
+            (Some(place), UPDATE, Some(stated)) => members[place].peer_urls = stated.peer_urls,
+            (Some(place), _, _) if is_promotion => members[place].is_learner = false,
+            (None, kind, Some(stated)) if ![REMOVE, UPDATE].contains(&kind) && !is_promotion => {
+                members.push(stated);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Whether the write of an invalid record of this length, at this place in its file, was interrupted.
+fn is_torn(frame: &[u8], length: u64, offset: u64) -> bool {
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+    let (first, rest) = frame.split_at(frame.len().min(size(SECTOR_BYTES - offset % SECTOR_BYTES)));
+    let mut sectors = [first].into_iter().chain(rest.chunks(size(SECTOR_BYTES)));
+    frame.len() < size(length) || sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -241,7 +298,7 @@ mod tests {
     /// The file of a cluster of one member, with further records.
     fn file(further: &[Written]) -> Vec<u8> {
         let context = br#"{"id":7,"peerURLs":["http://a:1"],"name":"a"}"#.to_vec();
-        let data = MembershipChange { context }.encode_to_vec();
+        let data = MembershipChange { kind: 0, member_id: 7, context }.encode_to_vec();
         let first = [
             (CHECKSUM, Vec::new()),
             (METADATA, Metadata { member_id: 7, cluster_id: 9 }.encode_to_vec()),
@@ -279,21 +336,42 @@ mod tests {
     }
 
     #[test]
-    fn database_lacks_the_requests_and_the_snapshots_after_its_index() {
+    fn tail_has_the_entries_after_the_database_unless_a_snapshot_has_replaced_them() {
         let replaced = [entry(2, 2, "a"), entry(2, 3, "b"), entry(2, 4, "c"), entry(3, 3, "")];
-        let log = |applied| read(&file(&replaced), applied).unwrap();
-        assert_eq!(log(1).last, (3, 3));
-        assert!(log(1).is_applied_up_to(1) && !log(1).is_applied_up_to(2));
-        assert!(log(2).is_applied_up_to(3) && !log(2).is_applied_up_to(4));
-        let installed = read(&file(&[snapshot(2, 9)]), 1).unwrap();
-        assert!(installed.last == (2, 9) && !installed.is_applied_up_to(1));
+        let log = read(&file(&replaced), 1).unwrap();
+        assert_eq!((log.last, log.tail.len(), log.is_complete()), ((3, 3), 2, true));
+        let installed = file(&[&replaced[..3], &[snapshot(3, 3)][..]].concat());
+        assert!(!read(&installed, 1).unwrap().is_complete());
+        assert!(read(&installed, 3).is_ok_and(|log| log.is_complete() && log.tail.is_empty()));
     }
 
     #[test]
-    fn changed_or_incomplete_request_is_an_error() {
+    fn members_before_a_change_count_until_it_is_committed() {
+        let change = |index, kind, context: &str| {
+            let data = MembershipChange { kind, member_id: 8, context: context.into() };
+            let data = data.encode_to_vec();
+            (ENTRY, EtcdEntry { kind: MEMBERSHIP_CHANGE, term: 2, index, data }.encode_to_vec())
+        };
+        let records = [
+            change(2, 3, r#"{"id":8,"peerURLs":["http://b:1"],"isLearner":true}"#),
+            change(3, 0, r#"{"id":8,"peerURLs":null,"isPromote":true}"#),
+            (STATE, State { term: 2, commit: 3 }.encode_to_vec()),
+            change(4, REMOVE, ""),
+        ];
+        let voters = |count: usize| -> Vec<usize> {
+            let all = read(&file(&records[..count]), 0).unwrap().memberships(&[]);
+            all.iter().map(|members| members.iter().filter(|it| !it.is_learner).count()).collect()
+        };
+        assert_eq!([1, 2, 3, 4].map(voters), [vec![1, 1], vec![2, 1], vec![2], vec![1, 2]]);
+    }
+
+    #[test]
+    fn incomplete_last_request_is_ignored_and_a_changed_one_is_an_error() {
+        let long = file(&[entry(2, 2, &"v".repeat(2000))]);
+        assert_eq!(read(&[&long[..1024], &[0; 4096][..]].concat(), 0).unwrap().last, (1, 1));
         let bytes = file(&[entry(2, 2, "request")]);
         let at = bytes.windows(7).position(|it| it == b"request").unwrap();
-        assert!(read(&bytes[..at], 0).is_err());
+        assert_eq!(read(&bytes[..at], 0).unwrap().last, (1, 1));
         for place in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[place] ^= 0xff;

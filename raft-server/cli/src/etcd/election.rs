@@ -1,0 +1,248 @@
+//! The members of a stopped etcd elect the one with whose data the new cluster begins.
+//!
+//! A member promises itself only to a candidate whose log is at least as up to date as its own, so a candidate with the
+//! promises of a majority of its voters has every acknowledged write (Raft §5.4.1). A promise is durable before it is
+//! stated, and holds until its candidate has durably given up for a better one. A member that has a node takes no part
+//! and so never gives up. Hence at most one candidate creates a node. The others join that node, which sends them its state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use raft_server_daemon::config::Config;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::Gathering;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_daemon::terminal::stderr::note;
+use raft_transport_quic::ClusterMembers;
+use serde::{Deserialize, Serialize};
+
+/// The file in the data directory with the statement of a member that has made a promise.
+const PROMISE: &str = "etcd-promise";
+const PROMISE_DRAFT: &str = "etcd-promise.new";
+/// How long a member waits, from its start or from the last response of a winner that imports.
+const TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The order of candidates: by their logs, and then by their ids in etcd.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(super) struct Rank {
+    /// The term and the index of the last entry.
+    pub(super) last: (u64, u64),
+    pub(super) member: u64,
+}
+
+/// What a member tells the others, as JSON.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Statement {
+    /// The id of etcd's cluster.
+    pub(super) cluster: u64,
+    pub(super) own: Rank,
+    /// The candidate that has its promise; a candidate names itself. It never falls.
+    pub(super) choice: Option<Rank>,
+    pub(super) has_won: bool,
+}
+
+/// The part of one member.
+#[derive(Debug)]
+pub(super) struct Election {
+    pub(super) statement: Statement,
+    /// The sets of voters in each of which it needs a majority; at least one.
+    pub(super) voters: Vec<BTreeSet<u64>>,
+    /// Where the other members may be.
+    pub(super) addresses: Vec<String>,
+}
+
+/// How an election ends for a member.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// It imports its data. The others wait while the port is open.
+    Won(Gathering),
+    /// A node of the new cluster has responded.
+    Running(ClusterMembers),
+    /// It has waited in vain, for this reason.
+    Undecided(String),
+}
+
+impl Election {
+    /// Whether it is the only voter, and a candidate.
+    pub(super) fn is_won_alone(&self) -> bool {
+        self.is_won(&[])
+    }
+
+    /// Takes part, at the peer port of the configuration.
+    pub(super) fn hold(mut self, config: &Config) -> Result<Outcome, Failure> {
+        let path = config.data_dir.join(PROMISE);
+        let unusable = |error: io::Error| {
+            Failure::new(Exit::Storage, format!("{} cannot be used: {error}", path.display()))
+        };
+        self.recall(&path).map_err(unusable)?;
+        let mut port = Gathering::open(config, &self.addresses, self.statement.encode())?;
+        note(format_args!(
+            "{} holds data of etcd: waiting for its other members, to find the most up-to-date log",
+            config.data_dir.display()
+        ));
+        let mut heard = BTreeMap::<String, Result<Statement, String>>::new();
+        let mut deadline = Instant::now() + TIME_MAX;
+        while let Some(left) = deadline.checked_duration_since(Instant::now())
+            && let Some((address, response)) = port.next_within(left)
+        {
+            let found = match response {
+                Ok(node) if self.is_continued_by(&node) => return Ok(Outcome::Running(node)),
+                Ok(other) => serde_json::from_slice::<Statement>(&other.introduction)
+                    .ok()
+                    .filter(|it| it.cluster == self.statement.cluster)
+                    .ok_or_else(|| format!("{address} belongs to another cluster")),
+                Err(error) => Err(error.to_string()),
+            };
+            if found.as_ref().is_ok_and(|it| it.has_won) {
+                deadline = Instant::now() + TIME_MAX;
+            }
+            heard.insert(address, found);
+            let others: Vec<Statement> = heard.values().flatten().copied().collect();
+            if self.is_won(&others) {
+                port.state(Statement { has_won: true, ..self.statement }.encode());
+                return Ok(Outcome::Won(port));
+            }
+            if let Some(better) = self.better_choice(&others) {
+                self.statement.choice = Some(better);
+                self.statement.write(&config.data_dir).map_err(unusable)?;
+                port.state(self.statement.encode());
+            }
+        }
+        Ok(Outcome::Undecided(self.obstacle(&heard)))
+    }
+
+    /// A promise is void once etcd has added to the log.
+    fn recall(&mut self, path: &Path) -> io::Result<()> {
+        let earlier: Statement = match fs::read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            read => serde_json::from_slice(&read?).map_err(io::Error::other)?,
+        };
+        if (earlier.cluster, earlier.own) == (self.statement.cluster, self.statement.own) {
+            self.statement.choice = earlier.choice;
+        }
+        Ok(())
+    }
+
+    /// Whether a node has responded whose cluster has etcd's id, as clients see it.
+    fn is_continued_by(&self, found: &ClusterMembers) -> bool {
+        let seen = (found.cluster.0 >> 64) ^ (found.cluster.0 & u128::from(u64::MAX));
+        found.version.get() > 0 && seen == u128::from(self.statement.cluster)
+    }
+
+    fn is_won(&self, others: &[Statement]) -> bool {
+        let all = others.iter().chain([&self.statement]);
+        let promised = all.filter(|it| it.choice == Some(self.statement.own));
+        let promised: BTreeSet<_> = promised.map(|it| it.own.member).collect();
+        let has_majority =
+            |voters: &BTreeSet<u64>| voters.intersection(&promised).count() > voters.len() / 2;
+        self.statement.is_candidate() && self.voters.iter().all(has_majority)
+    }
+
+    fn better_choice(&self, others: &[Statement]) -> Option<Rank> {
+        let Statement { own, choice, .. } = self.statement;
+        let is_free = choice.is_none_or(|chosen| {
+            let has_given_up =
+                |it: &Statement| it.own.member == chosen.member && it.choice > choice;
+            chosen == own || others.iter().any(has_given_up)
+        });
+        let best = others.iter().filter(|it| it.is_candidate()).map(|it| it.own).max()?;
+        (is_free && best.last >= own.last && Some(best) > choice).then_some(best)
+    }
+
+    fn obstacle(&self, heard: &BTreeMap<String, Result<Statement, String>>) -> String {
+        let reasons = heard.values().filter_map(|it| it.as_ref().err());
+        let reasons: String = reasons.flat_map(|reason| ["; ", reason.as_str()]).collect();
+        let promise = self.statement.choice.filter(|_| !self.statement.is_candidate());
+        let promise = promise.map_or_else(String::new, |chosen| {
+            format!(
+                " This member waits for the data of member {:x}. If that is lost for good, stop all members, and \
+                 delete the file {PROMISE} in their data directories.",
+                chosen.member
+            )
+        });
+        format!(
+            "no majority of etcd's voters has agreed on the most up-to-date log within {} seconds{}. Stop etcd on all \
+             members, and start this program on a majority of them at the same time.{promise} If a majority is lost, \
+             start one member with --force-new-cluster",
+            TIME_MAX.as_secs(),
+            printable(&reasons)
+        )
+    }
+}
+
+impl Statement {
+    fn is_candidate(&self) -> bool {
+        self.choice == Some(self.own)
+    }
+
+    fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("numbers have a form in JSON").into()
+    }
+
+    /// Durable on return.
+    fn write(&self, data_dir: &Path) -> io::Result<()> {
+        let mut file = File::create(data_dir.join(PROMISE_DRAFT))?;
+        file.write_all(&self.encode())?;
+        file.sync_all()?;
+        fs::rename(data_dir.join(PROMISE_DRAFT), data_dir.join(PROMISE))?;
+        File::open(data_dir)?.sync_all()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn candidate(member: u64, last: (u64, u64), count: u64) -> Election {
+        let own = Rank { last, member };
+        let statement = Statement { cluster: 7, own, choice: Some(own), has_won: false };
+        Election { statement, voters: vec![(1..=count).collect()], addresses: Vec::new() }
+    }
+
+    /// Members hear any statements that were ever made, in any order.
+    #[test]
+    fn exactly_one_member_wins_and_its_log_is_as_late_as_that_of_a_majority() {
+        for seed in 0..500 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let mut members: Vec<_> =
+                (1..=5).map(|id| candidate(id, (rng.u64(..3), rng.u64(..3)), 5)).collect();
+            let mut made: Vec<_> = members.iter().map(|it| vec![it.statement]).collect();
+            let mut winners = BTreeSet::new();
+            for step in 0..200 {
+                let (at, is_calm) = (step % 5, step >= 100);
+                let heard = |made: &Vec<Statement>| {
+                    let place = if is_calm { made.len() - 1 } else { rng.usize(..4 * made.len()) };
+                    made.get(place).copied()
+                };
+                let others: Vec<_> = made.iter().filter_map(heard).collect();
+                let member = &mut members[at];
+                if winners.contains(&member.statement.own) || member.is_won(&others) {
+                    winners.insert(member.statement.own);
+                } else if let Some(better) = member.better_choice(&others) {
+                    member.statement.choice = Some(better);
+                    made[at].push(member.statement);
+                }
+            }
+            assert_eq!(winners.len(), 1, "seed {seed}");
+            let last = winners.first().unwrap().last;
+            let later = members.iter().filter(|it| it.statement.own.last > last);
+            assert!(later.count() <= 2, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn promise_outlasts_a_restart_but_not_a_further_entry_of_etcd() {
+        let directory = tempfile::tempdir().unwrap();
+        let choice = candidate(2, (2, 9), 3).statement.choice;
+        Statement { choice, ..candidate(1, (2, 5), 3).statement }.write(directory.path()).unwrap();
+        for (last, is_kept) in [((2, 5), true), ((3, 6), false)] {
+            let mut restarted = candidate(1, last, 3);
+            restarted.recall(&directory.path().join(PROMISE)).unwrap();
+            assert_eq!(restarted.statement.choice == choice, is_kept);
+        }
+    }
+}

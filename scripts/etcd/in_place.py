@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""Kills the members of an etcd cluster while clients write, and starts raft-server on their directories.
+
+usage: in_place.py PATH_OF_RAFT_SERVER
+
+  ETCD_BIN  a directory with etcd; otherwise it is found on PATH
+"""
+
+import hashlib
+import http.client
+import itertools
+import json
+import os
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+from trial import FAULTS, Failure, encode, find_programs, run, server_argument
+
+WRITERS = 4
+WRITES = 200
+
+
+class Cluster:
+    """Members that run either program, with the same flags."""
+
+    def __init__(self, trial, name, count):
+        self.trial, self.name, self.members = trial, name, range(count)
+        self.numbers = itertools.count()
+        # The revision of each key whose write was acknowledged.
+        self.acknowledged = {}
+
+    def process(self, member):
+        return f"{self.name}-{member}"
+
+    def flags(self, member):
+        peer, client = f"http://127.0.0.1:{3380 + member}", f"http://127.0.0.1:{3370 + member}"
+        return [
+            "--name", f"m{member}", "--data-dir", self.process(member),
+            "--initial-cluster", ",".join(f"m{it}=http://127.0.0.1:{3380 + it}" for it in self.members),
+            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+            "--listen-client-urls", client, "--advertise-client-urls", client]
+
+    def start(self, program, members):
+        for member in members:
+            self.trial.start(self.process(member), [*program, *self.flags(member)])
+        for member in members:
+            self.trial.until(self.process(member), 60, lambda: self.call(member, "kv/range", key=encode("-")))
+
+    def call(self, member, path, **request):
+        connection = http.client.HTTPConnection("127.0.0.1", 3370 + member, timeout=10)
+        try:
+            connection.request("POST", f"/v3/{path}", json.dumps(request))
+            response = connection.getresponse()
+            if response.status != 200:
+                raise Failure(f"{path}: {response.status} {response.read().decode()}")
+            return json.load(response)
+        finally:
+            connection.close()
+
+    def write_until(self, member, ended):
+        while not ended.is_set():
+            key = encode(f"key/{next(self.numbers)}")
+            try:
+                self.acknowledged[key] = self.call(member, "kv/put", key=key, value=key)["header"]["revision"]
+            except FAULTS:
+                pass
+
+    def interrupt_writes(self, members, stop):
+        """Calls `stop` with the process of each of these members, while clients write to the last one."""
+        ended, wanted = threading.Event(), len(self.acknowledged) + WRITES
+        writers = [threading.Thread(target=self.write_until, args=(members[-1], ended)) for _ in range(WRITERS)]
+        for writer in writers:
+            writer.start()
+        try:
+            self.trial.until("writes", 60, lambda: len(self.acknowledged) >= wanted)
+            processes = [self.trial.processes.pop(self.process(member)) for member in members]
+            for process in processes:
+                stop(process)
+            for process in processes:
+                process.wait(60)
+        finally:
+            ended.set()
+            for writer in writers:
+                writer.join()
+
+    def files(self):
+        directories = [self.trial.directory / self.process(member) / "member" for member in self.members]
+        paths = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
+        return {path: hashlib.sha256(path.read_bytes()).digest() for path in paths}
+
+    def take_over(self, *groups):
+        """Starts raft-server on one group of members after the other, and checks every member."""
+        before = self.files()
+        for group in groups:
+            self.start([SERVER, "etcd"], group)
+        for member in self.members:
+            found = self.call(member, "kv/range", key=encode("key/"), range_end=encode("key0")).get("kvs", [])
+            found = {it["key"]: it["mod_revision"] for it in found if it["value"] == it["key"]}
+            lost = len(self.acknowledged.items() - found.items())
+            self.trial.check(
+                f"{self.process(member)} has every acknowledged write", not lost, f"{lost} of {len(self.acknowledged)} lost")
+        self.call(0, "kv/put", key=encode("later"))
+        for member in self.members:
+            self.trial.kill(self.process(member))
+        self.trial.check(f"{self.name}: etcd's files are unchanged", self.files() == before, f"{len(before)} files")
+
+
+def refusal(trial, command):
+    try:
+        trial.output(command)
+    except Failure as failure:
+        return str(failure)
+    return ""
+
+
+def steps(trial, _):
+    for name, count in [("single", 1), ("killed", 3)]:
+        cluster = Cluster(trial, name, count)
+        cluster.start([ETCD], cluster.members)
+        said = refusal(trial, [SERVER, "etcd", *cluster.flags(0)])
+        trial.check(f"{name}: a running etcd is refused", "etcd is using it" in said, said[-60:])
+        cluster.interrupt_writes(cluster.members, lambda process: process.kill())
+        cluster.take_over(cluster.members)
+
+    cluster = Cluster(trial, "stale", 3)
+    cluster.start([ETCD], cluster.members)
+    cluster.interrupt_writes([0], lambda process: process.terminate())
+    cluster.interrupt_writes([1, 2], lambda process: process.kill())
+    cluster.take_over([0, 1], [2])
+
+
+SERVER = server_argument()
+ETCD = find_programs(["etcd"], os.environ.get("ETCD_BIN"), "Debian has it in etcd-server.")["etcd"]
+
+if __name__ == "__main__":
+    run(SERVER, steps, start_store=lambda *_: None)
