@@ -63,6 +63,7 @@ fn write_member(
         let mut request = message(&[index], &[]);
         bytes_field::encode(4, &put, &mut request);
         records.push((2, message(&[0, 2, index], &request)));
+        records.push((3, message(&[2, 1, index - 1], &[])));
     }
     let (mut checksum, mut log) = (0, Vec::new());
     for (kind, data) in records {
@@ -145,6 +146,22 @@ fn members_of_a_stopped_etcd_begin_with_the_latest_log_of_a_majority_and_leave_i
     write_member(&members, (1, 3), 77, &saved, &values);
     members.start(1, "");
     assert!(members.refusal(1).contains("was written or replaced"));
+}
+
+/// etcd has run on two of three restored members. The third one imports its snapshot without asking them.
+#[test]
+fn member_does_not_join_a_node_that_lacks_its_committed_writes() {
+    let (mut members, saved) = (Members::new(3), database("saved"));
+    restore(&members, 0, 3, 77, &saved);
+    for member in [1, 2] {
+        write_member(&members, (member, 3), 77, &saved, &["first", "second"]);
+    }
+    members.start(0, "");
+    members.start(1, "");
+    assert!(members.refusal(1).contains("committed writes that are missing"));
+    members.kill(0);
+    (1..3).for_each(|member| members.start(member, ""));
+    members.assert_value(1, "", "second");
 }
 
 #[test]

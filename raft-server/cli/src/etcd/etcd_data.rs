@@ -8,7 +8,7 @@ use raft_core::ClusterId;
 use raft_server_daemon::config::Config;
 use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
-use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::{Gathering, LOG_DIRECTORY, MemberData};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
@@ -19,6 +19,10 @@ use super::url::Url;
 
 /// The token of the printed import, in place of that of the flags, which members that have joined later do not know.
 const TOKEN: &str = "imported";
+/// The upper half of a cluster id ends in the term and the index of the last entry of etcd that the cluster has begun
+/// with. The highest value of a field stands for all higher ones.
+const TERM_BITS: u32 = 16;
+const INDEX_BITS: u32 = 36;
 
 /// etcd's data in a data directory.
 #[derive(Debug)]
@@ -132,6 +136,16 @@ impl EtcdData {
         }
         Ok(match election.hold(&configure(place())?)? {
             Outcome::Won(port) => Beginning::Import(place(), Some(port)),
+            Outcome::Running(cluster) if log.has_committed_beyond(last_of(cluster.cluster)) => {
+                let message = format!(
+                    "{} holds data of etcd with committed writes that are missing in a node which runs already, at \
+                     another member's peer URL. To keep them, stop that node, start the members that have the later \
+                     data, and then start it with an empty data directory. To give them up, move `member` out of \
+                     this data directory",
+                    self.data_dir.display()
+                );
+                return Err(Failure::new(Exit::Config, message));
+            }
             Outcome::Running(cluster) => {
                 let own = [&listed.own[..], &initial.advertised[..]].concat();
                 Beginning::Join(place_in(&cluster, &own)?)
@@ -202,10 +216,24 @@ impl EtcdData {
 /// The ids depend on the id of etcd's cluster, and so on its token.
 fn place_of(listed: &Listed, log: &EtcdLog) -> Place {
     let first = Place::first(listed, &format!("etcd {:x}", log.cluster_id));
+    let append = |high: u128, value: u64, bits: u32| {
+        (high << bits) | u128::from(value.min(u64::MAX >> (64 - bits)))
+    };
+    let high = first.cluster.0 >> (64 + TERM_BITS + INDEX_BITS);
+    let high = append(append(high, log.last.0, TERM_BITS), log.last.1, INDEX_BITS);
     // Clients see the two halves combined by exclusive or, which gives etcd's id.
-    let high = first.cluster.0 >> 64;
     let cluster = ClusterId((high << 64) | (high ^ u128::from(log.cluster_id)));
     Place { cluster, bootstrap: false, ..first }
+}
+
+/// The term and the index that [`place_of`] has put into a cluster id.
+fn last_of(cluster: ClusterId) -> (u64, u64) {
+    let field = |shift: u32, bits: u32| {
+        let max = u64::MAX >> (64 - bits);
+        let value = u64::try_from((cluster.0 >> shift) & u128::from(max));
+        value.ok().filter(|value| *value < max).unwrap_or(u64::MAX)
+    };
+    (field(64 + INDEX_BITS, TERM_BITS), field(64, INDEX_BITS))
 }
 
 /// The part of the member with this log. It is a candidate if it is a voter and can apply its whole log.
@@ -299,6 +327,15 @@ mod tests {
         assert_eq!((first.node, second.node, first.members.len()), (1, 2, 2));
         assert_eq!(first.cluster, second.cluster);
         assert!(place("--name c").unwrap_err().contains("no member `c`"));
+    }
+
+    #[test]
+    fn cluster_id_states_the_end_of_the_log_that_the_cluster_has_begun_with() {
+        let (mut log, listed) = (EtcdLog::default(), initial("").listed().unwrap());
+        for (last, stated) in [((2, 9), (2, 9)), ((1 << 20, 1 << 40), (u64::MAX, u64::MAX))] {
+            log.last = last;
+            assert_eq!(last_of(place_of(&listed, &log).cluster), stated);
+        }
     }
 
     /// A member that joins replays the time at which another member was the only one.

@@ -48,6 +48,8 @@ pub struct EtcdLog {
     /// Changes with every record.
     pub checksum: u32,
     applied: u64,
+    /// The index of the first entry or snapshot with the last term.
+    term_start: u64,
     /// The index of its latest snapshot.
     pub snapshot_index: u64,
     /// The members that the entries of the first term add, from the first entry on.
@@ -153,6 +155,12 @@ impl EtcdLog {
         self.tail.len() as u64 == missing
     }
 
+    /// Whether it knows an entry to be committed that a log with this last term and index lacks.
+    #[must_use]
+    pub const fn has_committed_beyond(&self, (term, index): (u64, u64)) -> bool {
+        self.commit > index || self.last.0 > term && self.commit >= self.term_start
+    }
+
     /// The members after the whole log, given those of the database. If the last change is not known to be committed,
     /// the members before it follow: etcd may still have counted their votes.
     #[must_use]
@@ -227,7 +235,7 @@ impl EtcdLog {
                 self.snapshot_index = self.snapshot_index.max(index);
                 // A snapshot from the leader replaces the log.
                 if (term, index) > self.last {
-                    self.last = (term, index);
+                    self.end_at(term, index);
                     self.tail.clear();
                 }
             }
@@ -237,9 +245,16 @@ impl EtcdLog {
         Some(())
     }
 
+    const fn end_at(&mut self, term: u64, index: u64) {
+        if term != self.last.0 {
+            self.term_start = index;
+        }
+        self.last = (term, index);
+    }
+
     /// An entry replaces those from its index on.
     fn add_entry(&mut self, entry: EtcdEntry) {
-        self.last = (entry.term, entry.index);
+        self.end_at(entry.term, entry.index);
         if entry.kind == MEMBERSHIP_CHANGE && self.last == (1, self.founders.len() as u64 + 1) {
             let change = MembershipChange::decode(&entry.data[..]).unwrap_or_default();
             self.founders.extend(serde_json::from_slice::<EtcdMember>(&change.context).ok());
@@ -343,6 +358,17 @@ mod tests {
         let installed = file(&[&replaced[..3], &[snapshot(3, 3)][..]].concat());
         assert!(!read(&installed, 1).unwrap().is_complete());
         assert!(read(&installed, 3).is_ok_and(|log| log.is_complete() && log.tail.is_empty()));
+    }
+
+    #[test]
+    fn only_committed_entries_count_as_missing_from_another_log() {
+        let is_beyond = |commit, other| {
+            let state = (STATE, State { term: 3, commit }.encode_to_vec());
+            let records = [entry(2, 2, "a"), entry(3, 3, ""), entry(3, 4, "b"), state];
+            read(&file(&records), 1).unwrap().has_committed_beyond(other)
+        };
+        assert!(is_beyond(4, (3, 3)) && is_beyond(3, (2, 9)));
+        assert!(!is_beyond(3, (3, 3)) && !is_beyond(2, (2, 2)));
     }
 
     #[test]
