@@ -11,9 +11,10 @@ use raft_core::{LogId, LogIndex, Term};
 use raft_server_protocol::space::SpaceUse;
 
 use crate::access::LOCKED;
-use crate::apply::etcd::{Sender, replay};
+use crate::apply::etcd::{Sender, UNCERTAIN, replay};
 use crate::error::CallError;
 use crate::etcd_types::etcd::alarm_request::AlarmAction;
+use crate::etcd_types::etcd::request_op::Request as Operation;
 use crate::etcd_types::etcd::{self, AlarmMember, AlarmType};
 use crate::etcd_types::store::auth_change::Change;
 use crate::etcd_types::store::command::Op;
@@ -127,10 +128,14 @@ impl KvStateMachine {
         let Some(request) = request else { return Ok(()) };
         let Some(op) = self.op_of(request, alarms)? else { return Ok(()) };
         let has = |kind: AlarmType| alarms.iter().any(|(it, _)| *it == i32::from(kind));
-        if has(AlarmType::Corrupt) && !matches!(op, Op::Auth(_))
-            || has(AlarmType::Nospace) && op.space_use() == SpaceUse::Writes
-        {
+        if has(AlarmType::Corrupt) && !matches!(op, Op::Auth(_)) {
             return Ok(());
+        }
+        if has(AlarmType::Nospace) && op.space_use() == SpaceUse::Writes {
+            // Earlier releases do not count the puts of nested transactions.
+            let is_put = |it: &Operation| matches!(it, Operation::RequestPut(_));
+            let is_uncertain = matches!(&op, Op::Txn(txn) if !txn.ops().any(is_put));
+            return if is_uncertain { Err(UNCERTAIN.to_owned()) } else { Ok(()) };
         }
         replay(self.store_mut(), id, &sender.unwrap_or_default(), op).map_err(|error| match error {
             CallError::Refused(error) => error.to_string(),
@@ -217,6 +222,15 @@ mod tests {
         Request::AddUser(etcd::UserAddRequest { name, password, ..Default::default() })
     }
 
+    fn nested_put() -> Request {
+        let around = |request| etcd::TxnRequest {
+            success: vec![etcd::RequestOp { request: Some(request) }],
+            ..Default::default()
+        };
+        let put = etcd::PutRequest { key: "a".to_owned().into(), ..Default::default() };
+        Request::Txn(around(Operation::RequestTxn(around(Operation::RequestPut(put)))))
+    }
+
     /// The revisions that these requests add to a store.
     fn revisions(requests: Vec<Sent>) -> Result<u64, StorageFailure> {
         let directory = raft_server_fixtures::scratch::directory();
@@ -258,6 +272,7 @@ mod tests {
             put("b", 0),
         ];
         assert_eq!(revisions(anonymous(requests)).unwrap(), 1);
+        assert!(revisions(anonymous([alarm(AlarmAction::Activate), nested_put()])).is_err());
     }
 
     #[test]
@@ -273,6 +288,7 @@ mod tests {
             let requests = [users.clone(), vec![(user, known, put("a", 0))]].concat();
             assert_eq!(revisions(requests).unwrap(), expected, "{user} at {known}");
         }
+        assert!(revisions([users, vec![("root", 3, nested_put())]].concat()).is_err());
     }
 
     #[test]

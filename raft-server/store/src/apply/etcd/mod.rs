@@ -15,4 +15,4 @@ mod replay;
 
 pub(crate) use command::apply;
 pub(crate) use follow::apply_part;
-pub(crate) use replay::{Sender, replay};
+pub(crate) use replay::{Sender, UNCERTAIN, replay};

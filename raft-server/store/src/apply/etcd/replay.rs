@@ -23,6 +23,9 @@ const RULES: Rules = {
     rules
 };
 
+/// Why an entry is neither applied nor skipped. The log does not say which release has applied it.
+pub(crate) const UNCERTAIN: &str = "only some releases of etcd permit it";
+
 /// Who has sent a request.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Sender {
@@ -76,13 +79,20 @@ fn admit(store: &mut Store, sender: &Sender, op: &Op) -> Result<(), CallError> {
         }
         return leases::permit_keys(store, op, &grants?);
     }
+    if let (Err(_), Op::Txn(txn)) = (&grants, op)
+        && txn.compare.is_empty()
+        && txn.ops().next().is_some()
+        && checked_by_every_release(txn).ops().next().is_none()
+    {
+        return Err(Error::new(Code::Unknown, UNCERTAIN).into());
+    }
     let grants = grants?;
     let permitted = grants.permit_command(op).map_err(|it| CallError::Refused(it.into()));
     let permitted = permitted.and_then(|()| leases::permit_keys(store, op, &grants));
     if let (Err(CallError::Refused(_)), Op::Txn(txn)) = (&permitted, op)
         && grants.permit_txn(&checked_by_every_release(txn)).is_ok()
     {
-        return Err(Error::new(Code::Unknown, "only some releases of etcd permit it").into());
+        return Err(Error::new(Code::Unknown, UNCERTAIN).into());
     }
     permitted
 }
