@@ -148,6 +148,17 @@ fn members_of_a_stopped_etcd_begin_with_the_latest_log_of_a_majority_and_leave_i
     assert!(members.refusal(1).contains("was written or replaced"));
 }
 
+/// Two such members would serve an empty store, without any user, at etcd's URLs.
+#[test]
+fn empty_member_begins_no_cluster_beside_one_with_data_of_etcd() {
+    let mut members = Members::new(3);
+    write_member(&members, (0, 3), 77, &database("saved"), &["first"]);
+    members.start(0, "");
+    until_contains(|| members.log(0), "waiting for its other members");
+    members.start(1, &format!("--initial-cluster {}", members.list(&[0, 1, 2])));
+    assert!(members.refusal(1).contains("about to begin with the data of etcd"));
+}
+
 /// etcd has run on two of three restored members. The third one imports its snapshot without asking them.
 #[test]
 fn member_does_not_join_a_node_that_lacks_its_committed_writes() {

@@ -125,7 +125,8 @@ impl EtcdData {
             Ok(listed) => listed,
             Err(reason) => return Ok(refuse(&reason)),
         };
-        let (place, election) = (|| place_of(&listed, log), election(log, &memberships, initial));
+        let place = || place_of(&listed, log.cluster_id, log.last);
+        let election = election(log, &memberships, initial);
         if self.is_restored() || election.is_won_alone() || is_forced && log.is_complete() {
             return Ok(Beginning::Import(place(), None));
         }
@@ -134,7 +135,9 @@ impl EtcdData {
                 "its database and its log lack entries, or do not name it as a voter",
             ));
         }
-        Ok(match election.hold(&configure(place())?)? {
+        // All members state one id meanwhile: an empty member that asks them must not see two clusters.
+        let waiting = configure(place_of(&listed, log.cluster_id, (0, 0)))?;
+        Ok(match election.hold(&waiting)? {
             Outcome::Won(port) => Beginning::Import(place(), Some(port)),
             Outcome::Running(cluster) if log.has_committed_beyond(last_of(cluster.cluster)) => {
                 let message = format!(
@@ -214,15 +217,15 @@ impl EtcdData {
 }
 
 /// The ids depend on the id of etcd's cluster, and so on its token.
-fn place_of(listed: &Listed, log: &EtcdLog) -> Place {
-    let first = Place::first(listed, &format!("etcd {:x}", log.cluster_id));
+fn place_of(listed: &Listed, cluster_id: u64, last: (u64, u64)) -> Place {
+    let first = Place::first(listed, &format!("etcd {cluster_id:x}"));
     let append = |high: u128, value: u64, bits: u32| {
         (high << bits) | u128::from(value.min(u64::MAX >> (64 - bits)))
     };
     let high = first.cluster.0 >> (64 + TERM_BITS + INDEX_BITS);
-    let high = append(append(high, log.last.0, TERM_BITS), log.last.1, INDEX_BITS);
+    let high = append(append(high, last.0, TERM_BITS), last.1, INDEX_BITS);
     // Clients see the two halves combined by exclusive or, which gives etcd's id.
-    let cluster = ClusterId((high << 64) | (high ^ u128::from(log.cluster_id)));
+    let cluster = ClusterId((high << 64) | (high ^ u128::from(cluster_id)));
     Place { cluster, bootstrap: false, ..first }
 }
 
@@ -331,10 +334,9 @@ mod tests {
 
     #[test]
     fn cluster_id_states_the_end_of_the_log_that_the_cluster_has_begun_with() {
-        let (mut log, listed) = (EtcdLog::default(), initial("").listed().unwrap());
+        let listed = initial("").listed().unwrap();
         for (last, stated) in [((2, 9), (2, 9)), ((1 << 20, 1 << 40), (u64::MAX, u64::MAX))] {
-            log.last = last;
-            assert_eq!(last_of(place_of(&listed, &log).cluster), stated);
+            assert_eq!(last_of(place_of(&listed, 7, last).cluster), stated);
         }
     }
 

@@ -9,6 +9,7 @@ use raft_server_daemon::server::ask_for_members;
 use raft_server_node::has_other_token;
 use raft_transport_quic::ClusterMembers;
 
+use super::election::Statement;
 use super::place::{Listed, Place, member};
 use super::url::Url;
 
@@ -27,6 +28,11 @@ pub(super) fn begin(listed: &Listed, token: &str, settings: &Settings) -> Result
     let mut running = None;
     if !others.is_empty() {
         let response = wait_for(ask_for_members(settings, &others, FIRST_QUESTION_TIME_MAX))?;
+        if response.as_ref().is_ok_and(holds_data_of_etcd) {
+            let message = "this data directory is empty, and another member is about to begin with the data of etcd: \
+                           correct --data-dir, or start this member again once the others run";
+            return Err(Failure::new(Exit::Config, message));
+        }
         // With another token the members are emptied one by one, for a new cluster.
         running =
             response.ok().filter(|it| has_begun(it) && !has_other_token(&it.introduction, token));
@@ -77,6 +83,11 @@ fn wait_for<T>(question: impl Future<Output = T>) -> Result<T, Failure> {
     // A name may still be being resolved.
     runtime.shutdown_background();
     Ok(response)
+}
+
+/// Whether the response is that of a member which has no node yet, and compares etcd's log with the others.
+fn holds_data_of_etcd(response: &ClusterMembers) -> bool {
+    serde_json::from_slice::<Statement>(&response.introduction).is_ok()
 }
 
 /// Whether the membership is a later one than that of a bootstrap.
