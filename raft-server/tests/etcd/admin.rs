@@ -89,7 +89,9 @@ fn member_that_has_never_caught_up_shows_nobody_its_explanation_or_recording() {
 
 #[test]
 fn member_that_has_served_explains_after_a_restart_without_a_quorum() {
-    let (mut members, url) = started(1);
+    let mut members = Members::new(2);
+    let url = format!("http://{}", members.address(0));
+    members.start(0, &format!("--initial-cluster {}", members.list(&[0])));
     members.join(1, 0, false);
     members.until_voters(&[0, 1]);
     members.kill(1);

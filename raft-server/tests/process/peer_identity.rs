@@ -85,9 +85,9 @@ fn files_of_members_with_different_certificate_settings_pass_the_check_without_t
 
     for node in [1, 2] {
         let text = cluster.config_text(node);
-        let is_kept = |line: &&str| !line.starts_with("tls_") && !line.starts_with("peer_allowed_");
-        let text = text.lines().filter(is_kept).collect::<Vec<_>>().join("\n");
-        std::fs::write(cluster.config(node), text.replace("'address'", "'none'")).unwrap();
+        let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("tls_")).collect();
+        std::fs::write(cluster.config(node), lines.join("\n")).unwrap();
+        cluster.configure(node, "peer_identity = 'none'\n");
     }
     check().expect(0, &["2 nodes and 0 clients"]);
 }
