@@ -38,7 +38,7 @@ impl Growth {
         match self {
             Self::Constant => [3, 3, 3, 5],
             Self::Scan => [3, 3, 3, 35],
-            Self::Linear => [20, 20, 20, 35],
+            Self::Linear => [20, 20, 20, 55],
             Self::Product => [200; 4],
         }
     }
