@@ -6,7 +6,7 @@
 //! workspace and records its own with:
 //!
 //! ```sh
-//! RECORD=1 make test CRATE=server TEST=recorded::
+//! RECORD=1 cargo test -p raft-server --test main recorded::
 //! ```
 //!
 //! [`upgraded`] has the recording of release 0.1.1, and [`final_code`] further data of release 0.1.2.
