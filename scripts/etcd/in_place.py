@@ -13,9 +13,14 @@ import json
 import os
 import sys
 import threading
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from subprocess import Popen
+from typing import Any
 
 sys.dont_write_bytecode = True
-from trial import FAULTS, Failure, encode, find_programs, run, server_argument
+from trial import FAULTS, Failure, Trial, encode, find_programs, run, server_argument
 
 WRITERS = 4
 WRITES = 200
@@ -24,16 +29,16 @@ WRITES = 200
 class Cluster:
     """Members that run either program, with the same flags."""
 
-    def __init__(self, trial, name, count):
+    def __init__(self, trial: Trial, name: str, count: int) -> None:
         self.trial, self.name, self.members = trial, name, range(count)
         self.numbers = itertools.count()
         # The revision of each key whose write was acknowledged.
-        self.acknowledged = {}
+        self.acknowledged: dict[str, str] = {}
 
-    def process(self, member):
+    def process(self, member: int) -> str:
         return f"{self.name}-{member}"
 
-    def flags(self, member):
+    def flags(self, member: int) -> list[str]:
         peer, client = f"http://127.0.0.1:{3380 + member}", f"http://127.0.0.1:{3370 + member}"
         return [
             "--name", f"m{member}", "--data-dir", self.process(member),
@@ -41,24 +46,24 @@ class Cluster:
             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
             "--listen-client-urls", client, "--advertise-client-urls", client]
 
-    def start(self, program, members):
+    def start(self, program: Sequence[str | Path], members: Sequence[int]) -> None:
         for member in members:
             self.trial.start(self.process(member), [*program, *self.flags(member)])
         for member in members:
-            self.trial.until(self.process(member), 60, lambda: self.call(member, "kv/range", key=encode("-")))
+            self.trial.until(self.process(member), 60, partial(self.call, member, "kv/range", key=encode("-")))
 
-    def call(self, member, path, **request):
+    def call(self, member: int, path: str, **request: str) -> dict[str, Any]:
         connection = http.client.HTTPConnection("127.0.0.1", 3370 + member, timeout=10)
         try:
             connection.request("POST", f"/v3/{path}", json.dumps(request))
             response = connection.getresponse()
             if response.status != 200:
                 raise Failure(f"{path}: {response.status} {response.read().decode()}")
-            return json.load(response)
+            return dict(json.load(response))
         finally:
             connection.close()
 
-    def write_until(self, member, ended):
+    def write_until(self, member: int, ended: threading.Event) -> None:
         while not ended.is_set():
             key = encode(f"key/{next(self.numbers)}")
             try:
@@ -66,7 +71,7 @@ class Cluster:
             except FAULTS:
                 pass
 
-    def interrupt_writes(self, members, stop):
+    def interrupt_writes(self, members: Sequence[int], stop: Callable[[Popen[bytes]], None]) -> None:
         """Calls `stop` with the process of each of these members, while clients write to the last one."""
         ended, wanted = threading.Event(), len(self.acknowledged) + WRITES
         writers = [threading.Thread(target=self.write_until, args=(members[-1], ended)) for _ in range(WRITERS)]
@@ -84,12 +89,12 @@ class Cluster:
             for writer in writers:
                 writer.join()
 
-    def files(self):
+    def files(self) -> dict[Path, bytes]:
         directories = [self.trial.directory / self.process(member) / "member" for member in self.members]
         paths = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
         return {path: hashlib.sha256(path.read_bytes()).digest() for path in paths}
 
-    def take_over(self, *groups):
+    def take_over(self, *groups: Sequence[int]) -> None:
         """Starts raft-server on one group of members after the other, and checks every member."""
         before = self.files()
         for group in groups:
@@ -98,15 +103,15 @@ class Cluster:
             found = self.call(member, "kv/range", key=encode("key/"), range_end=encode("key0")).get("kvs", [])
             found = {it["key"]: it["mod_revision"] for it in found if it["value"] == it["key"]}
             lost = len(self.acknowledged.items() - found.items())
-            self.trial.check(
-                f"{self.process(member)} has every acknowledged write", not lost, f"{lost} of {len(self.acknowledged)} lost")
+            detail = f"{lost} of {len(self.acknowledged)} lost"
+            self.trial.check(f"{self.process(member)} has every acknowledged write", not lost, detail)
         self.call(0, "kv/put", key=encode("later"))
         for member in self.members:
             self.trial.kill(self.process(member))
         self.trial.check(f"{self.name}: etcd's files are unchanged", self.files() == before, f"{len(before)} files")
 
 
-def refusal(trial, command):
+def refusal(trial: Trial, command: Sequence[str | Path]) -> str:
     try:
         trial.output(command)
     except Failure as failure:
@@ -114,7 +119,7 @@ def refusal(trial, command):
     return ""
 
 
-def steps(trial, _):
+def steps(trial: Trial, _: object) -> None:
     for name, count in [("single", 1), ("killed", 3)]:
         cluster = Cluster(trial, name, count)
         cluster.start([ETCD], cluster.members)
