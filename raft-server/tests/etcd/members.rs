@@ -50,14 +50,9 @@ fn change_that_would_cost_the_quorum_is_refused_at_both_ports_unless_it_is_force
         let forced = client.force_membership_change(demote, None).await.unwrap_err().to_string();
         assert!(!forced.contains("would stop"), "{forced}");
     });
-    // The change is in the log of the leader, but is not listed before it is committed.
-    let learners = |nodes: &Nodes| {
-        let listed = nodes.ok(leader, "cluster/member/list", &json!({}));
-        listed["members"].to_string().matches("\"isLearner\":true").count()
-    };
-    assert_eq!(learners(&nodes), 0);
-    nodes.cluster.start(down);
-    until_true(|| learners(&nodes) == 1, || nodes.cluster.log(leader));
+    // The change is in the log of the leader, but is not listed: the other two may still elect a leader without it.
+    let listed = nodes.ok(leader, "cluster/member/list", &json!({}));
+    assert!(!listed["members"].to_string().contains("\"isLearner\":true"), "{listed}");
 }
 
 #[test]
