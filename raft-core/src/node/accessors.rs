@@ -1,5 +1,6 @@
 //! Reading a node's state.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -151,6 +152,12 @@ impl Node {
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
         self.state.log().term_at(index)
     }
+    /// The latest configuration that is known here to be committed, or else the first one in the log; cheap.
+    #[must_use]
+    pub fn committed_membership(&self) -> &Arc<Membership> {
+        self.state.memberships.committed(self.state.commit_index())
+    }
+
     /// The configuration in force at an entry of the log or at its base, with its own index: what a
     /// snapshot up to there carries (Raft §7). `None` if it is not known any more; cheap.
     #[must_use]

@@ -67,12 +67,6 @@ impl Node {
         self.state.memberships.current()
     }
 
-    /// The latest configuration that is known here to be committed, or else the first one in the log; cheap.
-    #[must_use]
-    pub fn committed_membership(&self) -> &Arc<Membership> {
-        self.state.memberships.committed(self.state.commit_index())
-    }
-
     /// The bytes of entries in memory, as in [`Status::tail_bytes`](super::Status::tail_bytes); cheap.
     #[must_use]
     pub const fn tail_bytes(&self) -> u64 {
