@@ -90,6 +90,9 @@ class RandomRun:
         member = self.rng.choice(self.ours)
         member.catch_up()
         expected, found = (history(side, request, last) for side in [self.etcd, member])
+        if request.get("prev_kv") and expected != found:
+            # etcd starts a watch before it notes that the watch wants `prev_kv`, so its first events may lack it.
+            expected = history(self.etcd, request, last)
         self.outcomes["watch: " + ("ok" if "kv" in expected[-1] else "canceled")] += 1
         self.events += sum("kv" in item for item in expected)
         found = permitted.align_events(self.generator.compacted, expected, found)
