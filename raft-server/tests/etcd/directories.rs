@@ -17,7 +17,7 @@ use crate::process::poll::until_contains;
 use crate::process::tls_files::write_certificate;
 
 /// The database of a snapshot in which the key `a` has this value, at revision 2.
-fn database(value: &str) -> Vec<u8> {
+pub(super) fn database(value: &str) -> Vec<u8> {
     let source = Nodes::started(1);
     source.put(1, "a", value);
     let mut file = save(&source, "");
@@ -49,12 +49,18 @@ fn message(numbers: &[u64], data: &[u8]) -> Vec<u8> {
 }
 
 /// Replaces `member` by what `etcdutl snapshot restore` writes for a cluster of the first `count` members.
-fn restore(members: &Members, own: usize, count: usize, cluster_id: u64, database: &[u8]) {
+pub(super) fn restore(
+    members: &Members,
+    own: usize,
+    count: usize,
+    cluster_id: u64,
+    database: &[u8],
+) {
     write_member(members, (own, count), cluster_id, database, &[]);
 }
 
 /// The same after etcd has run there and was killed: its log has puts of `a` with these values, and its database does not.
-fn write_member(
+pub(super) fn write_member(
     members: &Members,
     (own, count): (usize, usize),
     cluster_id: u64,
@@ -282,6 +288,13 @@ fn chosen_member_whose_node_is_deleted_does_not_begin_again_unasked() {
     }
     (0..2).for_each(|member| members.start(member, ""));
     members.put(0, "later");
+    members.kill(0);
+    // As after a crash between the import and its record.
+    let promise = members.path("m0.etcd/etcd-promise");
+    let recorded = fs::read_to_string(&promise).unwrap();
+    fs::write(&promise, recorded.replace("\"has_won\":true", "\"has_won\":false")).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "later");
     (0..2).for_each(|member| members.kill(member));
     fs::remove_file(members.path("m0.etcd/IDENTITY")).unwrap();
     for name in ["log", "store", "snapshots"] {
@@ -290,7 +303,7 @@ fn chosen_member_whose_node_is_deleted_does_not_begin_again_unasked() {
     members.start(2, "");
     members.start(0, "");
     assert!(members.refusal(0).contains("the node that has the later writes is missing"));
-    fs::remove_file(members.path("m0.etcd/etcd-promise")).unwrap();
+    fs::remove_file(promise).unwrap();
     members.start(0, "");
     members.assert_value(2, "", "second");
 }
@@ -386,27 +399,98 @@ fn restored_member_without_member_gives_way_to_another_cluster_only_if_it_was_ad
     assert_eq!(count(&members.path("m0.etcd/superseded")), 1);
 }
 
+/// Replaces only `snap` and `wal` of the only member.
+fn restore_inside_member(members: &Members, database: &[u8]) {
+    let files =
+        ["raft-server", "raft-server.run"].map(|it| members.path("m0.etcd/member").join(it));
+    let kept = files.map(|file| fs::read(&file).map(|content| (file, content)));
+    restore(members, 0, 1, 77, database);
+    for (file, content) in kept.into_iter().flatten() {
+        fs::write(file, content).unwrap();
+    }
+}
+
+fn move_snap_and_wal(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for name in ["snap", "wal"] {
+        fs::rename(from.join(name), to.join(name)).unwrap();
+    }
+}
+
 #[test]
 fn restore_counts_that_replaces_only_snap_and_wal() {
     let (mut members, saved) = (Members::new(1), database("saved"));
     restore(&members, 0, 1, 77, &saved);
     members.start(0, "");
-    let files =
-        ["raft-server", "raft-server.run"].map(|it| members.path("m0.etcd/member").join(it));
     for (value, database) in [("saved", saved), ("other", database("other"))] {
         members.put(0, "later");
         members.start(0, "");
         members.assert_value(0, "", "later");
         members.kill(0);
-        let kept = files.each_ref().map(|file| (file, fs::read(file).unwrap()));
-        restore(&members, 0, 1, 77, &database);
-        for (file, content) in kept {
-            fs::write(file, content).unwrap();
-        }
+        restore_inside_member(&members, &database);
         members.start(0, "");
         members.assert_value(0, "", value);
     }
     assert_eq!(count(&members.path("m0.etcd/superseded")), 2);
+}
+
+#[test]
+fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
+    let (mut members, saved) = (Members::new(1), database("saved"));
+    let [member, aside] = ["m0.etcd/member", "aside"].map(|it| members.path(it));
+    restore(&members, 0, 1, 77, &saved);
+    members.start(0, "");
+    members.put(0, "first");
+    members.kill(0);
+    move_snap_and_wal(&member, &aside);
+    restore_inside_member(&members, &database("other"));
+    members.start(0, "");
+    members.put(0, "second");
+    members.kill(0);
+    move_snap_and_wal(&member, &members.path("unused"));
+    for value in ["second", "first"] {
+        move_snap_and_wal(&aside, &member);
+        members.start(0, "");
+        assert!(members.refusal(0).contains("belongs to an earlier node"));
+        if value == "second" {
+            move_snap_and_wal(&member, &aside);
+        } else {
+            fs::copy(member.join("snap/raft-server"), member.join("raft-server")).unwrap();
+        }
+        members.start(0, "");
+        members.assert_value(0, "", value);
+        members.kill(0);
+    }
+}
+
+/// With the mark of the earlier node, an import that is interrupted would leave a `member` that seems to lack its node.
+#[test]
+fn restore_inside_a_member_that_the_node_has_created_does_not_keep_its_mark() {
+    let mut members = Members::new(1);
+    let mark = members.path("m0.etcd/member/raft-server");
+    members.start(0, "");
+    members.put(0, "earlier");
+    members.kill(0);
+    let earlier = fs::read(&mark).unwrap();
+    restore_inside_member(&members, &database("saved"));
+    members.start(0, "");
+    members.assert_value(0, "", "saved");
+    assert_ne!(fs::read(&mark).unwrap(), earlier);
+}
+
+#[test]
+fn copy_of_member_from_before_a_clean_stop_is_refused() {
+    let mut members = Members::new(1);
+    let run = members.path("m0.etcd/member/raft-server.run");
+    for _ in 0..2 {
+        members.start(0, "");
+        members.put(0, "copied");
+    }
+    let copy = fs::read(&run).unwrap();
+    members.terminate(0);
+    fs::write(&run, copy).unwrap();
+    members.start(0, "");
+    assert!(members.refusal(0).contains("is an earlier copy"));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use bench_kit::Process;
 use raft_server::loopback_ports::LoopbackPorts;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -114,6 +115,13 @@ impl Members {
 
     pub(crate) fn kill(&mut self, member: usize) {
         self.running.remove(&member);
+    }
+
+    /// Stops a member cleanly.
+    pub(super) fn terminate(&mut self, member: usize) {
+        let process = self.running.get_mut(&member).unwrap();
+        process.signal(Signal::TERM);
+        ended(process);
     }
 
     /// The log of a member that refuses to start.

@@ -2,7 +2,9 @@
 
 use std::fs;
 
+use super::directories::{database, restore, write_member};
 use super::flags::Members;
+use crate::process::poll::until_contains;
 
 #[track_caller]
 fn assert_left_behind(members: &mut Members, member: usize) {
@@ -57,4 +59,45 @@ fn member_without_a_quorum_names_the_force_and_can_be_forced_too() {
     members.start(1, "--force-new-cluster");
     members.assert_value(1, "", "old");
     members.assert_value(0, "", "forced");
+}
+
+#[test]
+fn member_that_is_forced_on_data_of_etcd_ends_those_that_have_begun_without_it() {
+    let saved = database("saved");
+    for values in [&[][..], &["of etcd"]] {
+        let mut members = Members::new(3);
+        (0..3).for_each(|member| write_member(&members, (member, 3), 77, &saved, values));
+        (1..3).for_each(|member| members.start(member, ""));
+        members.put(1, "of the majority");
+        members.assert_value(2, "", "of the majority");
+        members.start(0, "--force-new-cluster");
+        members.put(0, "forced");
+        (1..3).for_each(|member| assert_left_behind(&mut members, member));
+        members.assert_value(0, "", "forced");
+    }
+}
+
+/// A founder that began alone is restored with the id of the cluster, and elects itself.
+#[test]
+fn member_that_is_restored_alone_ends_nobody() {
+    let saved = database("saved");
+    for (has_run, flags) in [(false, ""), (true, "--force-new-cluster")] {
+        let mut members = Members::new(3);
+        (0..3).for_each(|member| restore(&members, member, 3, 77, &saved));
+        (1..3).for_each(|member| members.start(member, ""));
+        if has_run {
+            members.start(0, "");
+            members.until_voters(&[0, 1, 2]);
+            members.kill(0);
+        }
+        members.put(1, "of the majority");
+        restore(&members, 0, 1, 77, &saved);
+        members.start(0, flags);
+        until_contains(|| members.log(1) + &members.log(2), "nothing is exchanged with node");
+        for (member, value) in [(1, "later"), (2, "last")] {
+            members.start(member, "");
+            members.put(member, value);
+            members.assert_value(3 - member, "", value);
+        }
+    }
 }

@@ -3,7 +3,9 @@
 
 use std::path::Path;
 
-use raft_server_daemon::data::member_directory::{RUN, read_mark, read_run, write_run};
+use raft_server_daemon::data::member_directory::{
+    RUN, SNAP_MARK, read_mark, read_run, read_snap_mark, write_run,
+};
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
@@ -28,6 +30,20 @@ pub(super) fn next_run(data_dir: &Path, record: &NodeRecord) -> Result<u64, Fail
         return Err(Failure::new(Exit::Config, message));
     }
     Ok(found.saturating_add(1))
+}
+
+/// Refuses the `snap` of an earlier node, unless this one has just imported it.
+pub(super) fn check_snap(data_dir: &Path, record: &NodeRecord) -> Result<(), Failure> {
+    let Some(mark) = own_mark(data_dir, record).filter(|_| record.run > 0) else { return Ok(()) };
+    if read_snap_mark(data_dir)?.is_some_and(|found| found != mark) {
+        let message = format!(
+            "member/snap in {} belongs to an earlier node. To bring that node back, copy {SNAP_MARK} to \
+             member/raft-server. To continue with the present data, move `snap` and `wal` out of `member`",
+            data_dir.display()
+        );
+        return Err(Failure::new(Exit::Config, message));
+    }
+    Ok(())
 }
 
 /// `member` gets the number before the record does, so a crash never makes it look like an earlier copy.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use raft_server_daemon::config::{Config, Settings};
 use raft_server_daemon::data::member_directory::{
-    ETCD_DATABASE, ETCD_LOG, MemberDirectory, SNAP_MARK, remove_mark, write_mark, write_snap_mark,
+    ETCD_DATABASE, ETCD_LOG, MemberDirectory, SNAP_MARK, read_snap_mark, remove_mark, write_mark,
+    write_snap_mark,
 };
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::data::ownership::KeptOwner;
@@ -14,11 +15,10 @@ use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::superseded::{self, StoppedNode};
 use raft_server_daemon::server::{import_member, open_failure, wait_until_closed};
 
-use super::copies;
 use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
-use super::joining;
 use super::place::{Initial, Place, address_of};
+use super::{copies, election, joining};
 use crate::recover::continue_alone;
 
 /// The time limit for the stores to close, before the node opens them.
@@ -84,6 +84,7 @@ impl Directory<'_> {
         let _kept = KeptOwner::of(self.path);
         let record = self.record()?;
         if let Some(record) = &record {
+            copies::check_snap(self.path, record)?;
             self.unmark_new_restore(record)?;
         }
         match (MemberDirectory::read(self.path), &record) {
@@ -105,6 +106,9 @@ impl Directory<'_> {
         }
         let Some(record) = self.record()? else { return Ok(Prepared::Empty) };
         superseded::reunite(self.path, &record)?;
+        if record.is_ready() {
+            election::record_node(self.path)?;
+        }
         self.begin_run(&record)?;
         self.force(&record)?;
         Ok(self.record()?.map_or(Prepared::Empty, |record| Prepared::Node(Box::new(record))))
@@ -114,7 +118,7 @@ impl Directory<'_> {
     fn unmark_new_restore(&self, record: &NodeRecord) -> Result<(), Failure> {
         // The mark in `snap` is written before the first run is recorded.
         let was_marked = record.run > 0 && record.member.is_some_and(|it| it.database.is_some());
-        if was_marked
+        if (was_marked || record.member.is_some_and(|it| it.is_created_by_node()))
             && copies::own_mark(self.path, record).is_some()
             && matches!(self.path.join(SNAP_MARK).try_exists(), Ok(false))
             && self.holds_restore()
@@ -133,7 +137,7 @@ impl Directory<'_> {
             return Ok(());
         }
         let run = copies::next_run(self.path, record)?;
-        let is_marked = is_created || self.path.join(SNAP_MARK).exists();
+        let is_marked = is_created || read_snap_mark(self.path)? == Some(mark);
         let marked = if is_marked { Ok(()) } else { write_snap_mark(self.path, mark) };
         // A full disk is no reason to stay down.
         if let Err(error) = marked.and_then(|()| copies::record_run(self.path, record, run)) {
@@ -282,10 +286,11 @@ impl Directory<'_> {
         };
         let config = configure(place)?;
         self.set_aside(record)?;
+        winner.as_ref().map_or(Ok(()), |it| it.record(self.path))?;
         let member = data.member_data(content_hash);
         let summary = import_member(&config, member)?;
         wait_until_closed(self.path, CLOSING_TIME_MAX);
-        winner.map_or(Ok(()), |it| it.record(self.path))?;
+        drop(winner);
         self.notes.push(format!(
             "the node begins with etcd's data in {path}: {} keys at revision {}, {} further entries of its log, and {} members",
             summary.keys,

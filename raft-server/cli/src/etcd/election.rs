@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use raft_server_daemon::config::Config;
 use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::Gathering;
+use raft_server_daemon::server::{Gathering, etcd_cluster_id};
 use raft_server_daemon::terminal::printable::printable;
 use raft_server_daemon::terminal::stderr::note;
 use raft_transport_quic::{ClusterMembers, MembersError};
 use serde::{Deserialize, Serialize};
 
-/// The file in the data directory with the statement of a member that has made a promise, or has won and created its node.
+/// The file in the data directory with the statement of a member that has made a promise, or has won.
 const PROMISE: &str = "etcd-promise";
 const PROMISE_DRAFT: &str = "etcd-promise.new";
 /// How long a member waits, from its start or from the last response of a winner that imports.
@@ -159,8 +159,7 @@ impl Election {
 
     /// Whether the cluster that has responded has etcd's id, as clients see it.
     fn has_id_of_etcd(&self, found: &ClusterMembers) -> bool {
-        let seen = (found.cluster.0 >> 64) ^ (found.cluster.0 & u128::from(u64::MAX));
-        seen == u128::from(self.statement.cluster)
+        etcd_cluster_id(found.cluster) == u128::from(self.statement.cluster)
     }
 
     fn is_won(&self, others: &[Statement]) -> bool {
@@ -206,9 +205,24 @@ impl Election {
 }
 
 impl Winner {
-    /// Records that it has created its node. Without that node it would win again, with members that have not started.
+    /// Records that it is about to create its node. Until [`record_node`] it may still give up, or win again.
     pub(super) fn record(&self, data_dir: &Path) -> Result<(), Failure> {
-        self.statement.write(data_dir).map_err(|error| unusable(data_dir, &error))
+        let statement = Statement { has_won: false, ..self.statement };
+        statement.write(data_dir).map_err(|error| unusable(data_dir, &error))
+    }
+}
+
+/// Records that a winner has its node, before that node serves. Without the node it would win again, with members that
+/// have not started.
+pub(super) fn record_node(data_dir: &Path) -> Result<(), Failure> {
+    // A node does not need the file.
+    let bytes = fs::read(data_dir.join(PROMISE)).unwrap_or_default();
+    match serde_json::from_slice::<Statement>(&bytes) {
+        Ok(earlier) if earlier.is_candidate() && !earlier.has_won => {
+            let statement = Statement { has_won: true, ..earlier };
+            statement.write(data_dir).map_err(|error| unusable(data_dir, &error))
+        }
+        Ok(_) | Err(_) => Ok(()),
     }
 }
 

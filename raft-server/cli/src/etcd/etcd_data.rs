@@ -9,7 +9,7 @@ use raft_server_daemon::config::Config;
 use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
 use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::{LOG_DIRECTORY, MemberData};
+use raft_server_daemon::server::{FORCED_CLUSTER_BIT, LOG_DIRECTORY, MemberData};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
 use super::election::{Election, Outcome, Rank, Statement, Winner};
@@ -125,7 +125,7 @@ impl EtcdData {
             Ok(listed) => listed,
             Err(reason) => return Ok(refuse(&reason)),
         };
-        let place = || place_of(&listed, log.cluster_id, log.last);
+        let place = || place_of(&listed, log.cluster_id, log.last, is_forced);
         let election = election(log, &memberships, initial);
         if self.is_restored() || election.is_won_alone() || is_forced && log.is_complete() {
             return Ok(Beginning::Import(place(), None));
@@ -136,7 +136,7 @@ impl EtcdData {
             ));
         }
         // All members state one id meanwhile: an empty member that asks them must not see two clusters.
-        let waiting = configure(place_of(&listed, log.cluster_id, (0, 0)))?;
+        let waiting = configure(place_of(&listed, log.cluster_id, (0, 0), false))?;
         Ok(match election.hold(&waiting)? {
             Outcome::Won(winner) => Beginning::Import(place(), Some(winner)),
             Outcome::Running(cluster) if log.has_committed_beyond(last_of(cluster.cluster)) => {
@@ -217,12 +217,13 @@ impl EtcdData {
 }
 
 /// The ids depend on the id of etcd's cluster, and so on its token.
-fn place_of(listed: &Listed, cluster_id: u64, last: (u64, u64)) -> Place {
+fn place_of(listed: &Listed, cluster_id: u64, last: (u64, u64), is_forced: bool) -> Place {
     let first = Place::first(listed, &format!("etcd {cluster_id:x}"));
     let append = |high: u128, value: u64, bits: u32| {
         (high << bits) | u128::from(value.min(u64::MAX >> (64 - bits)))
     };
-    let high = first.cluster.0 >> (64 + TERM_BITS + INDEX_BITS);
+    let forced = if is_forced { FORCED_CLUSTER_BIT } else { 0 };
+    let high = ((first.cluster.0 & !FORCED_CLUSTER_BIT) | forced) >> (64 + TERM_BITS + INDEX_BITS);
     let high = append(append(high, last.0, TERM_BITS), last.1, INDEX_BITS);
     // Clients see the two halves combined by exclusive or, which gives etcd's id.
     let cluster = ClusterId((high << 64) | (high ^ u128::from(cluster_id)));
@@ -336,7 +337,17 @@ mod tests {
     fn cluster_id_states_the_end_of_the_log_that_the_cluster_has_begun_with() {
         let listed = initial("").listed().unwrap();
         for (last, stated) in [((2, 9), (2, 9)), ((1 << 20, 1 << 40), (u64::MAX, u64::MAX))] {
-            assert_eq!(last_of(place_of(&listed, 7, last).cluster), stated);
+            assert_eq!(last_of(place_of(&listed, 7, last, false).cluster), stated);
+        }
+    }
+
+    #[test]
+    fn cluster_id_states_a_force_and_clients_see_the_id_of_etcd() {
+        let listed = initial("").listed().unwrap();
+        for (id, is_forced) in (1..20).flat_map(|id| [(id, false), (id, true)]) {
+            let cluster = place_of(&listed, id, (2, 9), is_forced).cluster;
+            assert_eq!(cluster.0 & FORCED_CLUSTER_BIT != 0, is_forced, "{id}");
+            assert_eq!(raft_server_daemon::server::etcd_cluster_id(cluster), u128::from(id));
         }
     }
 

@@ -24,7 +24,8 @@ const MEMBER: &str = "member";
 const MARK: &str = "member/raft-server";
 /// Follows the number in each of these files.
 const EXPLANATION: &str = "This file belongs to the raft-server node whose data is beside `member`.\n\
-                           A copy of `member` alone is no backup of that node.";
+                           A copy of `member` alone is no backup of that node.\n\
+                           Delete this file only if the node says so: it may go back to the data in `member`.";
 const NONE: &str = "none";
 
 /// What `member` holds. The default is an empty or missing directory.
@@ -124,6 +125,14 @@ pub fn remove_mark(data_dir: &Path) -> Result<(), Failure> {
 /// When the disk fails.
 pub fn write_snap_mark(data_dir: &Path, mark: u64) -> Result<(), Failure> {
     write_number(data_dir, SNAP_MARK, mark)
+}
+
+/// The mark in [`SNAP_MARK`].
+///
+/// # Errors
+/// When it exists and cannot be read.
+pub fn read_snap_mark(data_dir: &Path) -> Result<Option<u64>, Failure> {
+    read_number(data_dir, SNAP_MARK)
 }
 
 /// The number in [`RUN`].

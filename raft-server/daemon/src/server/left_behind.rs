@@ -2,14 +2,16 @@
 //! would accept writes.
 //!
 //! The proof is the introduction of that member: a recovery, and nothing else, begins a history that names earlier
-//! ones. It is asked for at the member's address, so that a forced copy of its data directory elsewhere ends nothing.
+//! ones. A member that was forced on etcd's data never had this history, so a bit of its cluster id is the proof. Both are
+//! asked for at the member's address, so that a forced copy of its data directory elsewhere ends nothing.
 //! Nothing is recorded: once the forced member is stopped, the others can go on.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_core::{Identity, NodeId};
+use raft_core::{ClusterId, Identity, NodeId};
 use raft_server_node::{NodeHandle, was_recovered_from};
-use raft_transport_quic::MembersQuestion;
+use raft_transport_quic::{ClusterMembers, MembersQuestion};
 use tokio::time::sleep;
 
 use crate::process::exit::{Exit, Failure};
@@ -18,14 +20,22 @@ use crate::terminal::printable::printable;
 /// The pause between two questions to a member that refuses this node. Its history may not have an identity yet.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// Set in the id of a cluster that `--force-new-cluster` has begun on data of etcd, and in no other id with such an origin.
+pub const FORCED_CLUSTER_BIT: u128 = 1 << 127;
+
+/// The id of a cluster as clients of etcd see it.
+#[must_use]
+pub fn etcd_cluster_id(cluster: ClusterId) -> u128 {
+    (cluster.0 >> 64) ^ (cluster.0 & u128::from(u64::MAX))
+}
+
 /// Returns when [`find`] has a result.
 pub(super) async fn watch(
     question: Option<&MembersQuestion>,
     node: &NodeHandle,
     own: Identity,
 ) -> Failure {
-    let mut refusals = node.refusals();
-    while question.is_some() && refusals.wait_for(|it| !it.is_empty()).await.is_ok() {
+    while question.is_some() && until_refused(node).await {
         if let Some(failure) = find(question, node, own).await {
             return failure;
         }
@@ -47,16 +57,43 @@ pub(super) async fn find(
     if membership.incarnation(own.node) != Some(own.incarnation) {
         return None;
     }
-    let refusing: Vec<_> = node.refusals().borrow().keys().copied().collect();
+    let own_address = &membership.nodes.get(&own.node)?.peer_address;
+    let mut refusing: BTreeSet<_> = node.refusals().borrow().keys().copied().collect();
+    refusing.extend(node.history().borrow().others.keys());
     for member in refusing {
         let Some(info) = membership.nodes.get(&member) else { continue };
         let response = question.ask(std::slice::from_ref(&info.peer_address)).await;
         let (sender, history) = ((own.cluster, member), node.history().borrow().id?);
-        if response.is_ok_and(|it| was_recovered_from(&it.introduction, sender, history)) {
+        // A member that has run in this cluster has forgotten its writes, and yields. Not both sides may stop.
+        let is_absent_voter =
+            !membership.learners.contains(&member) && membership.incarnation(member).is_none();
+        if response.is_ok_and(|it| {
+            was_recovered_from(&it.introduction, sender, history)
+                || is_absent_voter && was_forced_without(&it, own.cluster, own_address)
+        }) {
             return Some(failure(member, &info.peer_address));
         }
     }
     None
+}
+
+/// Waits until a member refuses this node, or belongs to another cluster. Returns false once the node has stopped.
+async fn until_refused(node: &NodeHandle) -> bool {
+    let (mut refusals, mut history) = (node.refusals(), node.history());
+    tokio::select! {
+        biased;
+        found = refusals.wait_for(|it| !it.is_empty()) => found.is_ok(),
+        found = history.wait_for(|it| !it.others.is_empty()) => found.is_ok(),
+    }
+}
+
+/// Whether another cluster was forced on data of the same cluster of etcd, and has no voter at this address. A cluster
+/// that has such a voter is an earlier one, whose members are being restored one after another.
+fn was_forced_without(other: &ClusterMembers, own: ClusterId, address: &str) -> bool {
+    other.cluster != own
+        && etcd_cluster_id(other.cluster) == etcd_cluster_id(own)
+        && other.cluster.0 & FORCED_CLUSTER_BIT != 0
+        && other.members.iter().all(|it| it.is_learner || it.peer_address != address)
 }
 
 /// Avoids etcd's words for a removal, after which Bitnami's start script deletes the data directory.
