@@ -447,11 +447,11 @@ fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
     members.start(0, "");
     members.put(0, "second");
     members.kill(0);
-    move_snap_and_wal(&member, &members.path("unused"));
+    move_snap_and_wal(&member, &members.path("second"));
     for value in ["second", "first"] {
         move_snap_and_wal(&aside, &member);
         members.start(0, "");
-        assert!(members.refusal(0).contains("belongs to an earlier node"));
+        assert!(members.refusal(0).contains("earlier node. To bring that node back"));
         if value == "second" {
             move_snap_and_wal(&member, &aside);
         } else {
@@ -461,6 +461,14 @@ fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
         members.assert_value(0, "", value);
         members.kill(0);
     }
+    fs::remove_dir_all(members.path("m0.etcd/superseded")).unwrap();
+    move_snap_and_wal(&member, &aside);
+    move_snap_and_wal(&members.path("second"), &member);
+    members.start(0, "");
+    assert!(members.refusal(0).contains("That node is not here"));
+    fs::remove_file(member.join("snap/raft-server")).unwrap();
+    members.start(0, "");
+    members.assert_value(0, "", "other");
 }
 
 /// With the mark of the earlier node, an import that is interrupted would leave a `member` that seems to lack its node.

@@ -79,25 +79,25 @@ fn member_that_is_forced_on_data_of_etcd_ends_those_that_have_begun_without_it()
 
 /// A founder that began alone is restored with the id of the cluster, and elects itself.
 #[test]
-fn member_that_is_restored_alone_ends_nobody() {
-    let saved = database("saved");
-    for (has_run, flags) in [(false, ""), (true, "--force-new-cluster")] {
-        let mut members = Members::new(3);
-        (0..3).for_each(|member| restore(&members, member, 3, 77, &saved));
-        (1..3).for_each(|member| members.start(member, ""));
-        if has_run {
-            members.start(0, "");
-            members.until_voters(&[0, 1, 2]);
-            members.kill(0);
-        }
-        members.put(1, "of the majority");
-        restore(&members, 0, 1, 77, &saved);
-        members.start(0, flags);
-        until_contains(|| members.log(1) + &members.log(2), "nothing is exchanged with node");
-        for (member, value) in [(1, "later"), (2, "last")] {
-            members.start(member, "");
-            members.put(member, value);
-            members.assert_value(3 - member, "", value);
-        }
+fn member_that_is_restored_alone_ends_the_others_only_by_force() {
+    let (mut members, saved) = (Members::new(3), database("saved"));
+    for member in 0..3 {
+        restore(&members, member, 3, 77, &saved);
+        members.start(member, "");
     }
+    members.until_voters(&[0, 1, 2]);
+    members.kill(0);
+    restore(&members, 0, 1, 77, &saved);
+    members.start(0, "");
+    until_contains(|| members.log(1) + &members.log(2), "nothing is exchanged with node");
+    for (member, value) in [(1, "later"), (2, "last")] {
+        members.start(member, "");
+        members.put(member, value);
+        members.assert_value(3 - member, "", value);
+    }
+    members.kill(0);
+    restore(&members, 0, 1, 77, &saved);
+    members.start(0, "--force-new-cluster");
+    (1..3).for_each(|member| assert_left_behind(&mut members, member));
+    members.assert_value(0, "", "saved");
 }

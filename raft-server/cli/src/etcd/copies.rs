@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use raft_server_daemon::data::member_directory::{
-    RUN, SNAP_MARK, read_mark, read_run, read_snap_mark, write_run,
+    MemberDirectory, RUN, SNAP_MARK, read_mark, read_run, read_snap_mark, write_run,
 };
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::superseded::StoppedNode;
+use raft_server_daemon::server::superseded::{self, StoppedNode};
 
 /// The mark of the node, if `member` has it.
 pub(super) fn own_mark(data_dir: &Path, record: &NodeRecord) -> Option<u64> {
@@ -35,15 +35,18 @@ pub(super) fn next_run(data_dir: &Path, record: &NodeRecord) -> Result<u64, Fail
 /// Refuses the `snap` of an earlier node, unless this one has just imported it.
 pub(super) fn check_snap(data_dir: &Path, record: &NodeRecord) -> Result<(), Failure> {
     let Some(mark) = own_mark(data_dir, record).filter(|_| record.run > 0) else { return Ok(()) };
-    if read_snap_mark(data_dir)?.is_some_and(|found| found != mark) {
-        let message = format!(
-            "member/snap in {} belongs to an earlier node. To bring that node back, copy {SNAP_MARK} to \
-             member/raft-server. To continue with the present data, move `snap` and `wal` out of `member`",
-            data_dir.display()
-        );
-        return Err(Failure::new(Exit::Config, message));
-    }
-    Ok(())
+    let Some(other) = read_snap_mark(data_dir)?.filter(|it| *it != mark) else { return Ok(()) };
+    let earlier = MemberDirectory { mark: Some(other), ..MemberDirectory::read(data_dir)? };
+    let way_back = match superseded::find(data_dir, &earlier) {
+        Some(_) => format!("To bring that node back, copy {SNAP_MARK} to member/raft-server"),
+        None => format!("That node is not here. To go back to its snapshot, delete {SNAP_MARK}"),
+    };
+    let message = format!(
+        "member/snap in {} belongs to an earlier node. {way_back}. To continue with the present data, move `snap` and \
+         `wal` out of `member`",
+        data_dir.display()
+    );
+    Err(Failure::new(Exit::Config, message))
 }
 
 /// `member` gets the number before the record does, so a crash never makes it look like an earlier copy.

@@ -118,7 +118,7 @@ impl Directory<'_> {
     fn unmark_new_restore(&self, record: &NodeRecord) -> Result<(), Failure> {
         // The mark in `snap` is written before the first run is recorded.
         let was_marked = record.run > 0 && record.member.is_some_and(|it| it.database.is_some());
-        if (was_marked || record.member.is_some_and(|it| it.is_created_by_node()))
+        if was_marked
             && copies::own_mark(self.path, record).is_some()
             && matches!(self.path.join(SNAP_MARK).try_exists(), Ok(false))
             && self.holds_restore()
@@ -285,6 +285,7 @@ impl Directory<'_> {
             }
         };
         let config = configure(place)?;
+        let found = &self.without_mark_of(record, *found)?;
         self.set_aside(record)?;
         winner.as_ref().map_or(Ok(()), |it| it.record(self.path))?;
         let member = data.member_data(content_hash);
@@ -300,6 +301,21 @@ impl Directory<'_> {
         ));
         // The mark follows the import, so that it never lacks its node.
         self.record()?.map_or(Ok(None), |record| self.keeps(&record, found).map(|_| None))
+    }
+
+    /// Removes the mark of a node that a restore inside `member` supersedes. After an interrupted import that mark would
+    /// seem to lack its node.
+    fn without_mark_of(
+        &self,
+        record: Option<&NodeRecord>,
+        mut found: MemberDirectory,
+    ) -> Result<MemberDirectory, Failure> {
+        if let Some(record) = record.filter(|it| copies::own_mark(self.path, it).is_some()) {
+            let _stopped = StoppedNode::lock(self.path, record)?;
+            remove_mark(self.path)?;
+            found.mark = None;
+        }
+        Ok(found)
     }
 
     /// The flag acts once. etcd repeats it at each start, and so splits a cluster that has grown again.

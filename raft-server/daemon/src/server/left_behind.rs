@@ -2,7 +2,7 @@
 //! would accept writes.
 //!
 //! The proof is the introduction of that member: a recovery, and nothing else, begins a history that names earlier
-//! ones. A member that was forced on etcd's data never had this history, so a bit of its cluster id is the proof. Both are
+//! ones. A member that was forced on etcd's data knows nothing of this history, so a bit of its cluster id is the proof. Both are
 //! asked for at the member's address, so that a forced copy of its data directory elsewhere ends nothing.
 //! Nothing is recorded: once the forced member is stopped, the others can go on.
 
@@ -64,12 +64,10 @@ pub(super) async fn find(
         let Some(info) = membership.nodes.get(&member) else { continue };
         let response = question.ask(std::slice::from_ref(&info.peer_address)).await;
         let (sender, history) = ((own.cluster, member), node.history().borrow().id?);
-        // A member that has run in this cluster has forgotten its writes, and yields. Not both sides may stop.
-        let is_absent_voter =
-            !membership.learners.contains(&member) && membership.incarnation(member).is_none();
+        let is_voter = !membership.learners.contains(&member);
         if response.is_ok_and(|it| {
             was_recovered_from(&it.introduction, sender, history)
-                || is_absent_voter && was_forced_without(&it, own.cluster, own_address)
+                || is_voter && was_forced_without(&it, own.cluster, own_address)
         }) {
             return Some(failure(member, &info.peer_address));
         }
@@ -104,7 +102,8 @@ fn failure(member: NodeId, address: &str) -> Failure {
          that the new cluster lacks. To join the new cluster, move this data directory away, run `etcdctl member \
          add` there, and start as that command says. If the new cluster is a mistake, stop every node of it, and \
          start the earlier ones unchanged; then replace the forced one with `etcdctl member remove`, `etcdctl \
-         member add` and an empty data directory. That gives up the writes of the new cluster",
+         member add` and an empty data directory. That gives up the writes of the new cluster. If you are restoring \
+         all members, stop the forced one, and start this one again",
         member.get(),
         printable(address)
     );
