@@ -16,8 +16,8 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/node/tests/health.rs",
         "virtual time does not pass within a batch of the state machine",
     ),
-    ("raft-server/service/src/service/patience.rs", "in virtual time"),
-    ("raft-server/service/src/service/request_space.rs", "in virtual time"),
+    ("raft-server/service/src/service/budgets/patience.rs", "in virtual time"),
+    ("raft-server/service/src/service/budgets/request_space.rs", "in virtual time"),
     ("raft-server/fixtures/src/background.rs", "polls a condition; the pause only frees the core"),
     (
         "raft-server/tests/process/poll.rs",
@@ -39,7 +39,7 @@ const WAITS: &[(&str, &str)] = &[
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),
     ("raft-transport-quic/src/port_watch.rs", "its time is virtual"),
     ("raft-server/service/src/etcd_port/http2.rs", "its time is virtual"),
-    ("raft-server/service/src/service/barriers.rs", "its time is virtual"),
+    ("raft-server/service/src/service/freshness/barriers.rs", "its time is virtual"),
 ];
 
 /// Code without the unit tests behind it.

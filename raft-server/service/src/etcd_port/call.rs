@@ -161,14 +161,14 @@ impl Call {
         let (services, requires_leader) = (self.services().clone(), self.requires_leader);
         let mut stopping = self.peer.port.stopping.subscribe();
         async move {
-            let time_max = TIMEOUTS_WITHOUT_LEADER * services.election_timeout();
+            let time_max = TIMEOUTS_WITHOUT_LEADER * services.replica().election_timeout();
             tokio::select! {
                 biased;
                 () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
-                _ = services.node().stopped() => Error::STOPPED,
-                () = services.until_excluded() => Error::STOPPED,
-                error = services.until_state_differs() => error,
-                () = services.without_leader(time_max), if requires_leader => Error::NO_LEADER,
+                _ = services.replica().node().stopped() => Error::STOPPED,
+                () = services.readiness().until_excluded() => Error::STOPPED,
+                error = services.corruption().until_state_differs() => error,
+                () = services.readiness().without_leader(time_max), if requires_leader => Error::NO_LEADER,
             }
         }
     }

@@ -92,7 +92,7 @@ impl EtcdApi {
         let handle = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
         let (services, tasks) = services.for_runtime(&handle);
         // So that the metrics exist before the first call.
-        services.method_counters(routes::PATHS);
+        services.replica().method_counters(routes::PATHS);
         let port = Arc::new(Port {
             calls: ByIdentity::new(CALLS_MAX),
             refusal_log: LogLimit::default(),
@@ -123,7 +123,7 @@ impl EtcdApi {
         self.port.stopping.send_replace(true);
         let ended = async {
             self.port.stopping.closed().await;
-            self.port.services.until_withdrawn().await;
+            self.port.services.locks().until_withdrawn().await;
         };
         if timeout(grace, ended).await.is_err() {
             tracing::debug!(target: TARGET, "closing connections of etcd's clients with calls in progress");

@@ -37,7 +37,7 @@ pub(super) struct Peer {
 impl Peer {
     pub(super) fn new(port: Arc<Port>, caller: Caller, is_local_plain_text: bool) -> Self {
         let identity = caller.identity(None);
-        let budget = Arc::new(port.services.message_budgets().connection(&identity));
+        let budget = Arc::new(port.services.replica().message_budgets().connection(&identity));
         Self {
             calls: port.calls.of(&identity),
             caller: caller.with_budget(Arc::clone(&budget)),

@@ -37,9 +37,11 @@ impl<'a> Client<'a> {
     ) -> ChargedResponse {
         let client = || format!("certificate {}", self.grants.certificate().unwrap_or_default());
         let request = |method| TimedRequest { method, client: &client, parent: None };
-        let reporter = self.services.reporter().zip(method.map(request));
-        timed(reporter, self.services.node(), serve, |(response, _)| timing::failure(response))
-            .await
+        let reporter = self.services.replica().reporter().zip(method.map(request));
+        timed(reporter, self.services.replica().node(), serve, |(response, _)| {
+            timing::failure(response)
+        })
+        .await
     }
 }
 

@@ -75,7 +75,7 @@ impl Commands {
         encoded: Bytes,
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
-        let leads = self.services.node().leadership().role == RoleKind::Leader;
+        let leads = self.services.replica().node().leadership().role == RoleKind::Leader;
         let retry = match command {
             _ if !self.retries || (leads && command.session.is_none()) => Retry::Never,
             Command { session: Some(_), .. } => Retry::InSession(CLIENT_SESSION_TIME_MAX),
@@ -92,12 +92,12 @@ impl Commands {
     }
 
     async fn output(&self, proposal: &Proposal, retry: Retry) -> Result<Output, CommandError> {
-        let proposed = self.services.propose_with(proposal, retry).await;
+        let proposed = self.services.proposer().propose_with(proposal, retry).await;
         let proposed = proposed.map_err(CommandError::NoOutput)?;
         let output = decode(&proposed.output)?;
         if proposed.is_repeated && ends_session(&output) {
             // Whether the session applied an earlier attempt before it ended is not known.
-            return Err(CommandError::NoOutput(self.services.unknown_outcome()));
+            return Err(CommandError::NoOutput(self.services.proposer().unknown_outcome()));
         }
         Ok(output)
     }
@@ -111,7 +111,8 @@ impl Commands {
     ) -> Result<Output, CommandError> {
         let _large_place = if bytes >= LARGE_BYTES {
             let retry = Retry::InSession(OWN_SESSION_TIME_MAX);
-            let place = self.services.wait_in_turn(retry, self.large_sessions.acquire()).await;
+            let place =
+                self.services.proposer().wait_in_turn(retry, self.large_sessions.acquire()).await;
             Some(place.map_err(CommandError::NoOutput)?)
         } else {
             None

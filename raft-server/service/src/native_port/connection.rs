@@ -63,8 +63,9 @@ pub(super) async fn serve(
     let grants = context.config.access.grants(&identity);
     let name = identity.to_string();
     let caller = Caller::new(grants.clone(), connection.remote_address().ip(), true);
-    context.service.services().log_if_unknown(&caller);
-    let budget = context.service.services().message_budgets().connection(&caller.identity(None));
+    context.service.services().auth().log_if_unknown(&caller);
+    let budget =
+        context.service.services().replica().message_budgets().connection(&caller.identity(None));
     let calls = Calls::new(context, caller, &budget, context.reply_bytes.of(&name));
     let stream_budget = context.streams.of(&name);
     let client = context.service.client(&identity, &grants, &budget);

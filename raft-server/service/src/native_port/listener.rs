@@ -129,7 +129,10 @@ impl ClientApi {
     #[must_use]
     pub fn monitor(&self) -> ClientApiMonitor {
         let disk_reads = Arc::clone(self.context.service.disk_reads().count());
-        ClientApiMonitor::new(Arc::clone(self.services().message_budgets().usage()), disk_reads)
+        ClientApiMonitor::new(
+            Arc::clone(self.services().replica().message_budgets().usage()),
+            disk_reads,
+        )
     }
 
     /// Replaces the addresses of members to which the membership in force gives none.

@@ -31,7 +31,8 @@ use super::response_size::output_bytes_max;
 use super::status::status;
 use super::{admission, settings, timing};
 use crate::service::{
-    Candidate, ConnectionBudget, NoOutput, Refused, Retry, SAVE_PART_BYTES, Saves, Services,
+    Candidate, Compaction, ConnectionBudget, NoOutput, Refused, Retry, SAVE_PART_BYTES, Saves,
+    Services,
 };
 
 /// Serves the requests of all connections.
@@ -52,7 +53,8 @@ pub(super) struct Service {
 
 impl Service {
     pub(super) fn new(config: &ClientApiConfig, services: Services) -> Self {
-        let (node, reader) = (services.node().clone(), services.reader().clone());
+        let (node, reader) =
+            (services.replica().node().clone(), services.replica().reader().clone());
         Self {
             cluster: config.cluster,
             node_id: config.node,
@@ -61,9 +63,9 @@ impl Service {
             space: config.space.clone(),
             commands: Commands::new(services.clone(), config.retries_commands),
             node,
-            disk_reads: DiskReads::new(services.read_threads().clone()),
+            disk_reads: DiskReads::new(services.replica().read_threads().clone()),
             reader,
-            saves: services.saves().clone(),
+            saves: services.backups().saves().clone(),
             services,
         }
     }
@@ -124,7 +126,7 @@ impl Service {
         barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse {
         if !is_about_the_node(body)
-            && let Err(error) = self.services.check_state().await
+            && let Err(error) = self.services.corruption().check_state().await
         {
             return (ResponseBody::Refused(admission::unavailable(&error)), None);
         }
@@ -138,7 +140,7 @@ impl Service {
             RequestBody::Range { request, consistency } => {
                 let served = client.range(request, *consistency, barrier).await;
                 if matches!(served.0, ResponseBody::Range { .. }) {
-                    self.services.count_read();
+                    self.services.replica().count_read();
                 }
                 served
             }
@@ -178,10 +180,10 @@ impl Service {
     /// Checks readiness and rights for a request that is no command.
     async fn permit(&self, client: &Client<'_>, body: &RequestBody) -> Result<(), ResponseBody> {
         if !is_about_the_node(body) {
-            let replayed = self.services.until_replayed().await;
+            let replayed = self.services.readiness().until_replayed().await;
             replayed.map_err(|error| ResponseBody::Refused(admission::unavailable(&error)))?;
         }
-        let user = self.services.user_of_certificate(client.grants);
+        let user = self.services.auth().user_of_certificate(client.grants);
         let grants = user.as_ref().map_or(client.grants, |(grants, _)| grants);
         grants.permit(body).map_err(|denied| invalid(&denied))
     }
@@ -195,7 +197,7 @@ impl Service {
         let (&Client { grants, budget, .. }, output_bytes_max) =
             (client, output_bytes_max(command, &self.limits));
         let candidate = Candidate::Native { grants, budget, command, output_bytes_max };
-        let mut passed = match self.services.pass_gate(candidate).await {
+        let mut passed = match self.services.gate().pass_gate(candidate).await {
             Ok(passed) => passed,
             Err(refused) => return (Box::pin(self.refuse(client, command, refused)).await, None),
         };
@@ -361,11 +363,11 @@ impl Service {
     }
 
     async fn retain(&self, retention: Option<Retention>) -> ResponseBody {
-        if let Some(reason) = self.services.obstacle_to_retention().await {
+        if let Some(reason) = self.services.compaction().obstacle_to_retention().await {
             return invalid(&reason);
         }
-        let proposal = Services::retention_proposal(retention);
-        match self.services.propose_with(&proposal, Retry::Never).await {
+        let proposal = Compaction::retention_proposal(retention);
+        match self.services.proposer().propose_with(&proposal, Retry::Never).await {
             Ok(_) => {
                 let version = self.node.status().await.raft.membership_version;
                 ResponseBody::MembershipChanged { version }

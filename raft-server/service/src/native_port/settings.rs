@@ -15,7 +15,7 @@ pub(super) async fn report(
     reads: &DiskReads,
 ) -> Result<SettingsReport, Refusal> {
     let limits = reads.session_limits().await?;
-    let raft = services.node().status().await.raft;
+    let raft = services.replica().node().status().await.raft;
     let of_nodes = settings::settings(&raft.settings, &raft.membership.settings);
     Ok(SettingsReport {
         node: raft.node,
@@ -24,7 +24,7 @@ pub(super) async fn report(
         settings: of_nodes
             .into_iter()
             .chain(store_settings(&limits))
-            .chain(services.retention_settings())
+            .chain(services.compaction().retention_settings())
             .map(SettingReport::from)
             .collect(),
     })

@@ -1,5 +1,7 @@
 //! The service Follow, through which `raft-server import` keeps a cluster in step with its source.
 
+use std::sync::Arc;
+
 use prost::Message;
 use raft_server_store::Version4;
 use raft_server_store::etcd_types::etcd::{HeaderResponse, LeaseGrantRequest};
@@ -7,29 +9,52 @@ use raft_server_store::etcd_types::follow::{Command, Part, State, StateRequest};
 use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::{Error, PART_BYTES_MAX};
 
-use super::caller::Caller;
-use super::proposer::{Proposal, Retry};
+use super::auth::Auth;
+use super::auth::caller::Caller;
+use super::base::Base;
+use super::freshness::Freshness;
+use super::proposer::{Proposal, Proposer, Retry};
+use super::replica::Replica;
 use super::room::Room;
-use super::state::Services;
+use super::upgrade::Upgrade;
 
 const PURPOSE: &str = "follow another cluster";
 /// The length of a lease in a list.
 const LISTED_LEASE_BYTES: usize = 24;
 
-impl Services {
+/// Applies the changes of the source of a live migration.
+pub(crate) struct Following {
+    replica: Arc<Replica>,
+    auth: Arc<Auth>,
+    proposer: Arc<Proposer>,
+    upgrade: Arc<Upgrade>,
+    freshness: Arc<Freshness>,
+}
+
+impl Following {
+    pub(super) fn new(base: &Base) -> Self {
+        Self {
+            replica: Arc::clone(&base.replica),
+            auth: Arc::clone(&base.auth),
+            proposer: Arc::clone(&base.proposer),
+            upgrade: Arc::clone(&base.upgrade),
+            freshness: Arc::clone(&base.freshness),
+        }
+    }
+
     /// How far the cluster has followed.
     pub(crate) async fn follow_state(
         &self,
         caller: &Caller,
         request: StateRequest,
     ) -> Result<State, Error> {
-        self.prepare_read(false).await?;
-        self.permit_administration(caller, PURPOSE).await?;
+        self.freshness.prepare_read(false).await?;
+        self.auth.permit_administration(caller, PURPOSE).await?;
         let mut room = Room::of(caller);
         if request.lists_leases {
-            room.wait(self.0.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await;
+            room.wait(self.replica.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await;
         }
-        let state = self.0.reader.tables(|tables| {
+        let state = self.replica.reader.tables(|tables| {
             let following = tables.following.unwrap_or_default();
             let leases = tables.leases.granted_from(0).take_while(|_| request.lists_leases);
             State {
@@ -40,7 +65,7 @@ impl Services {
                 leases: leases.map(|it| LeaseGrantRequest { id: it.id, ttl: it.ttl }).collect(),
             }
         });
-        Ok(State { revision: self.0.reader.revision().field(), ..state })
+        Ok(State { revision: self.replica.reader.revision().field(), ..state })
     }
 
     /// Applies a part of a step.
@@ -49,10 +74,10 @@ impl Services {
         caller: &Caller,
         part: Part,
     ) -> Result<HeaderResponse, Error> {
-        self.prepare_store().await?;
-        let account = self.permit_administration(caller, PURPOSE).await?.account;
+        self.upgrade.prepare_store().await?;
+        let account = self.auth.permit_administration(caller, PURPOSE).await?.account;
         // Only a release that applies the command opens a store that follows. No other cluster gets it into its log.
-        if !self.is_following() {
+        if !self.replica.is_following() {
             return Err(Error::not_following());
         }
         if part.bytes.len() > PART_BYTES_MAX || part.digest.len() > 32 {
@@ -61,14 +86,9 @@ impl Services {
         let space_use = part.space_use();
         let command = Command { account, part: Some(part) }.encode_to_vec();
         let proposal = Proposal { command: Version4::Follow(command.into()).encode(), space_use };
-        let proposed = self.propose_with(&proposal, Retry::WhileRefused).await?;
+        let proposed = self.proposer.propose_with(&proposal, Retry::WhileRefused).await?;
         Ok(HeaderResponse {
-            header: self.header_at(Output::from_bytes(&proposed.output)?.revision),
+            header: self.replica.header_at(Output::from_bytes(&proposed.output)?.revision),
         })
-    }
-
-    /// Whether the store of this node is before the cut-over.
-    pub(super) fn is_following(&self) -> bool {
-        self.0.reader.tables(|tables| tables.following.is_some())
     }
 }

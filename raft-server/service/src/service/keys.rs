@@ -2,12 +2,13 @@
 
 use std::fmt;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use prost::Message;
-use raft_server_protocol::commands::{Revision, SessionSerial};
+use raft_server_protocol::commands::SessionSerial;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
@@ -17,25 +18,41 @@ use raft_server_store::etcd_types::etcd::{
 use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
-use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
+use raft_server_store::etcd_types::{Error, check_key, check_put, check_range, check_txn};
 use raft_server_store::{CallError, CommandReads, RangeRest, Work};
 use tokio::time::{sleep, timeout};
 
-use super::caller::{Authorized, Caller};
-use super::gate::Candidate;
+use super::auth::Auth;
+use super::auth::caller::{Authorized, Caller};
+use super::base::Base;
+use super::freshness::Freshness;
+use super::gate::Gate;
+use super::gate::candidate::Candidate;
+use super::proposer::Proposer;
+use super::proposer::operations::other_outcome;
 use super::read_threads::{ReadKind, Turn};
+use super::replica::{Replica, ended};
 use super::room::Room;
-use super::state::{Services, ended};
+use super::versions::Versions;
 use crate::timing;
-use crate::timing::Stage;
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
 pub(super) const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Reads and writes keys.
+pub(crate) struct Keys {
+    replica: Arc<Replica>,
+    versions: Arc<Versions>,
+    auth: Arc<Auth>,
+    proposer: Arc<Proposer>,
+    freshness: Arc<Freshness>,
+    gate: Arc<Gate>,
+}
+
 /// The keys of a range that its response does not contain yet. Their revision is not removed while this exists.
 pub struct RangeParts {
-    services: Services,
+    keys: Arc<Keys>,
     rest: Option<RangeRest>,
     bytes: usize,
     /// The length of the last part. It keeps as much room while it reads the next one.
@@ -43,59 +60,73 @@ pub struct RangeParts {
     room: Room,
     /// Who reads which keys: the right may be revoked between two parts.
     reader: (Caller, Authorized),
-    keys: (Bytes, Bytes),
+    range: (Bytes, Bytes),
 }
 
-impl Services {
-    /// Reads a range. The keys of a large one follow in parts.
-    pub async fn range(
-        &self,
+impl Keys {
+    pub(super) fn new(base: &Base) -> Self {
+        Self {
+            replica: Arc::clone(&base.replica),
+            versions: Arc::clone(&base.versions),
+            auth: Arc::clone(&base.auth),
+            proposer: Arc::clone(&base.proposer),
+            freshness: Arc::clone(&base.freshness),
+            gate: Arc::clone(&base.gate),
+        }
+    }
+
+    pub(crate) async fn range(
+        self: &Arc<Self>,
         caller: &Caller,
         request: RangeRequest,
     ) -> Result<(RangeResponse, Option<RangeParts>), Error> {
         timing::note_key(&request.key);
         check_range(&request)?;
         caller.note_read(&request.key);
-        self.prepare_read_of_keys(request.serializable).await?;
+        self.freshness.prepare_read_of_keys(request.serializable).await?;
         let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
-        let authorized = self.permit(caller, may_read).await?;
+        let authorized = self.auth.permit(caller, may_read).await?;
         let mut room = Room::in_class(caller, caller.range_class());
-        let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
+        let in_memory =
+            self.replica.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
         let (mut response, rest) = match in_memory.filter(|it| room.keep(it.encoded_len())) {
             Some(response) => (response, None),
             None => {
                 // The future is large, and most reads do not need it.
                 let read = Box::pin(self.range_on_disk(&request, &mut room)).await?;
                 // It may have waited until after a revocation.
-                may_read(&self.authorize_again(caller, &authorized)?.grants)?;
+                may_read(&self.auth.authorize_again(caller, &authorized)?.grants)?;
                 read
             }
         };
-        self.count_read();
-        response.header = self.header_at(response.header.unwrap_or_default().revision);
+        self.replica.count_read();
+        response.header = self.replica.header_at(response.header.unwrap_or_default().revision);
         let parts = |rest: RangeRest| {
             room.keep(rest.kept_bytes());
             RangeParts {
-                services: self.clone(),
+                keys: Arc::clone(self),
                 bytes: rest.bytes(),
                 part_bytes: response.encoded_len(),
                 rest: Some(rest),
                 room,
                 reader: (caller.clone(), authorized),
-                keys: (request.key.clone(), request.range_end.clone()),
+                range: (request.key.clone(), request.range_end.clone()),
             }
         };
         let parts = rest.map(parts);
         Ok((response, parts))
     }
 
-    /// Sets a key.
-    pub async fn put(&self, caller: &Caller, request: PutRequest) -> Result<PutResponse, Error> {
+    pub(crate) async fn put(
+        &self,
+        caller: &Caller,
+        request: PutRequest,
+    ) -> Result<PutResponse, Error> {
         timing::note_key(&request.key);
         check_put(&request)?;
-        let Output { revision, outcome } = self.execute(caller, Op::Put(request)).await?;
+        let Output { revision, outcome } = self.gate.execute(caller, Op::Put(request)).await?;
         let Some(Outcome::Put(put)) = outcome else { return Err(other_outcome()) };
-        Ok(PutResponse { header: self.header_at(revision), ..put })
+        Ok(PutResponse { header: self.replica.header_at(revision), ..put })
     }
 
     /// Sets a key unless the session has. Returns the output of [`Version4::InSession`], or `None`, without an
@@ -111,34 +142,37 @@ impl Services {
         timing::note_key(&request.key);
         check_put(&request)?;
         let op = Op::Put(request);
-        let mut passed = self.pass_gate(Candidate::Etcd(caller, &op)).await?;
-        if !self.all_support_version4() {
+        let mut passed = self.gate.pass_gate(Candidate::Etcd(caller, &op)).await?;
+        if !self.versions.all_support_version4() {
             return Ok(None);
         }
-        self.propose_in(session, passed.take_account(), op).await.map(Some)
+        self.proposer.propose_in(session, passed.take_account(), op).await.map(Some)
     }
 
-    /// Deletes the keys of a range.
-    pub async fn delete_range(
+    pub(crate) async fn delete_range(
         &self,
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
         timing::note_key(&request.key);
         check_key(&request.key)?;
-        let Output { revision, outcome } = self.execute(caller, Op::DeleteRange(request)).await?;
+        let Output { revision, outcome } =
+            self.gate.execute(caller, Op::DeleteRange(request)).await?;
         let Some(Outcome::DeleteRange(delete)) = outcome else { return Err(other_outcome()) };
-        Ok(DeleteRangeResponse { header: self.header_at(revision), ..delete })
+        Ok(DeleteRangeResponse { header: self.replica.header_at(revision), ..delete })
     }
 
-    /// Executes a transaction. One that has only ranges does not enter the log.
-    pub async fn txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, Error> {
+    pub(crate) async fn txn(
+        &self,
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, Error> {
         request.compare.iter().take(1).for_each(|compare| timing::note_key(&compare.key));
-        check_txn(&request, self.options().txn_operations_max)?;
+        check_txn(&request, self.replica.options().txn_operations_max)?;
         if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
-            let Output { revision, outcome } = self.execute(caller, Op::Txn(request)).await?;
+            let Output { revision, outcome } = self.gate.execute(caller, Op::Txn(request)).await?;
             let Some(Outcome::Txn(txn)) = outcome else { return Err(other_outcome()) };
-            return Ok(TxnResponse { header: self.header_at(revision), ..txn });
+            return Ok(TxnResponse { header: self.replica.header_at(revision), ..txn });
         }
         // The future is large, and most transactions write.
         Box::pin(self.read_only_txn(caller, request)).await
@@ -151,11 +185,11 @@ impl Services {
     ) -> Result<TxnResponse, Error> {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
-        self.prepare_read_of_keys(is_serializable).await?;
+        self.freshness.prepare_read_of_keys(is_serializable).await?;
         let read = || async {
             let (reads, request) = (CommandReads::of_txn(&request), request.clone());
             // It has no turns, so a long one must not take a thread of the short ranges.
-            let short = self.read(ReadKind::Range, move |reader, waiting| {
+            let short = self.replica.read(ReadKind::Range, move |reader, waiting| {
                 let work = Work::of_short_range(waiting);
                 if reads.has_ranges() && reader.output_bytes(&reads, &work).is_err() {
                     return Ok(Err(request));
@@ -165,57 +199,38 @@ impl Services {
             match short.await? {
                 Ok(response) => Ok(response),
                 Err(long) => {
-                    self.read(ReadKind::LongRange, move |it, _| it.read_only_txn(&long)).await
+                    self.replica
+                        .read(ReadKind::LongRange, move |it, _| it.read_only_txn(&long))
+                        .await
                 }
             }
         };
         let mut room = Room::of(caller);
         let read = room.read(read, TxnResponse::encoded_len);
         let txn =
-            self.read_if_permitted(caller, |grants| grants.permit_txn(&request), read).await?;
-        self.count_read();
-        Ok(TxnResponse { header: self.header_at(txn.header.unwrap_or_default().revision), ..txn })
+            self.auth.read_if_permitted(caller, |grants| grants.permit_txn(&request), read).await?;
+        self.replica.count_read();
+        Ok(TxnResponse {
+            header: self.replica.header_at(txn.header.unwrap_or_default().revision),
+            ..txn
+        })
     }
 
-    /// Compacts the history.
-    pub async fn compact(
+    pub(crate) async fn compact(
         &self,
         caller: &Caller,
         request: CompactionRequest,
     ) -> Result<HeaderResponse, Error> {
-        let output = self.execute(caller, Op::Compact(request)).await?;
+        let output = self.gate.execute(caller, Op::Compact(request)).await?;
         let swept = async {
-            while request.physical && self.0.reader.swept_revision().field() < request.revision {
+            while request.physical
+                && self.replica.reader.swept_revision().field() < request.revision
+            {
                 sleep(SWEEP_INTERVAL).await;
             }
         };
         timeout(SWEEP_TIME_MAX, swept).await.map_err(|_| Error::TIMED_OUT)?;
-        Ok(HeaderResponse { header: self.header_at(output.revision) })
-    }
-
-    /// Waits until the store of this node is as fresh as a read requires.
-    pub(crate) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
-        self.prepare_store().await?;
-        if !is_serializable {
-            timing::enter(Stage::ReadIndex);
-            let passed = self.1.barriers.next(|| self.call_time_max()).await;
-            return passed.inspect(|()| timing::enter(Stage::Read));
-        }
-        timing::enter(Stage::Read);
-        self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
-    }
-
-    /// The same for a read of keys. Raising a new store to revision 1 needs a quorum, which a serializable read must
-    /// not. Without one the store is read at revision 0, so that a watch from the next revision misses nothing.
-    async fn prepare_read_of_keys(&self, is_serializable: bool) -> Result<(), Error> {
-        let reader = &self.0.reader;
-        if !(is_serializable && reader.is_upgraded() && reader.revision() == Revision::ZERO) {
-            return self.prepare_read(is_serializable).await;
-        }
-        self.until_replayed().await?;
-        // The future is large, and only the first reads need it.
-        let _ = Box::pin(timeout(self.election_timeout(), self.prepare_store())).await;
-        self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
+        Ok(HeaderResponse { header: self.replica.header_at(output.revision) })
     }
 
     /// What it has read counts for the budgets after each turn. Without room it begins again once there is some.
@@ -224,7 +239,7 @@ impl Services {
         request: &RangeRequest,
         room: &mut Room,
     ) -> Result<(RangeResponse, Option<RangeRest>), Error> {
-        let threads = &self.0.threads;
+        let threads = &self.replica.threads;
         let first = if request.range_end.is_empty() { Turn::Key } else { Turn::First };
         let first_turn = || {
             let request = request.clone();
@@ -284,13 +299,14 @@ impl RangeParts {
             self.room.keep(rest.kept_bytes() + self.part_bytes);
             rest.set_short_parts(self.room.is_scarce());
             let read = self
-                .services
-                .0
+                .keys
+                .replica
                 .threads
                 .turn(Turn::First, move |_, work| rest.next_part(work).map(|kvs| (kvs, rest)));
             let (kvs, rest) = ended(read.await)?;
-            let ((caller, authorized), (key, range_end)) = (&self.reader, &self.keys);
-            self.services
+            let ((caller, authorized), (key, range_end)) = (&self.reader, &self.range);
+            self.keys
+                .auth
                 .authorize_again(caller, authorized)?
                 .grants
                 .permit_read(key, range_end)?;
@@ -311,10 +327,6 @@ impl fmt::Debug for RangeParts {
     }
 }
 
-pub(super) fn other_outcome() -> Error {
-    Error::new(Code::Internal, "the output is that of another kind of command")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -325,7 +337,7 @@ mod tests {
         fn bytes<A, B, C, F>(_: impl FnOnce(A, B, C) -> F) -> usize {
             size_of::<F>()
         }
-        let sizes = [bytes(Services::range), bytes(Services::put), bytes(Services::txn)];
+        let sizes = [bytes(Keys::range), bytes(Keys::put), bytes(Keys::txn)];
         assert!(sizes.iter().all(|bytes| *bytes < 2 << 10), "{sizes:?}");
     }
 }

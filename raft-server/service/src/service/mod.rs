@@ -1,99 +1,84 @@
 //! What is behind both ports: the gate, the budgets, the proposer, the threads that read, and the methods of etcd's API.
 //!
-//! [`Services`] has one function for each method: it checks the request and the rights of its [`Caller`], and reads the
-//! store or proposes a command of version 3. Every member serves every call. What only the leader knows, the time of
-//! leases, is requested from it in a host message.
+//! Each method checks the request and the rights of its [`Caller`], and reads the store or proposes a command of
+//! version 3. Every member serves every call. What only the leader knows, the time of leases, is requested from the leader in a
+//! host message. The ports call the parts below, to which the functions of [`Services`] only delegate.
 //!
 //! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
+//!
+//! Each part is a type with its own state, and holds the parts that it calls. So no calls form a cycle.
+//!
+//! | layer | parts |
+//! | --- | --- |
+//! | the node and its store | `replica`, `peers`, `readiness`, `versions` |
+//! | the path of every call | `auth`, `proposer`, `upgrade`, `freshness`, `gate` |
+//! | the state of the cluster | `members`, `corruption`, `compaction`, `health` |
+//! | the calls of clients | `keys`, `leases`, `watches`, `locks`, `accounts`, `backups`, `maintenance`, `following` |
 
-mod access_log;
-mod alarms;
+mod accounts;
 mod auth;
-mod auto_compaction;
-mod barriers;
+mod backups;
+mod base;
 mod budgets;
-mod call_counts;
-mod caller;
-mod cluster;
-mod compaction_schedule;
+mod compaction;
 pub(crate) mod console;
-mod contact;
-mod contention;
-mod copies;
 mod corruption;
-mod counters;
-mod disk_space;
-mod election;
-mod entry_times;
 mod following;
-mod full_responses;
+mod freshness;
 mod gate;
-mod identity_budgets;
+mod handle;
+mod health;
 mod keys;
-mod large_commands;
-mod leader_calls;
-mod lease;
-mod lease_time;
+mod leases;
+mod locks;
 mod maintenance;
-mod member_changes;
-mod member_versions;
-mod message_budgets;
+mod members;
+mod methods;
 mod monitor;
 mod options;
-mod overviews;
-mod passwords;
-mod patience;
-mod peer_calls;
-mod peer_urls;
-mod probes;
-mod proposal_batches;
-mod proposals;
+mod parts;
+mod peers;
 mod proposer;
-mod quota;
 mod read_threads;
 mod readiness;
-mod request_space;
+mod replica;
 mod room;
-mod saves;
-mod signed_tokens;
-mod snapshots;
-mod state;
-mod successors;
 mod tasks;
-mod token_keys;
+mod tokens;
 mod turns;
 mod upgrade;
-mod usage;
-mod watch;
-mod watchers;
+mod versions;
+mod watches;
 mod when_woken;
 
-pub(crate) use budgets::{Budget, ByIdentity, Fit, Share};
-pub use call_counts::MethodStatus;
-pub(crate) use call_counts::{CountedCall, MethodCounters};
-pub use caller::Caller;
-pub(crate) use copies::{RECORDING_PART_BYTES, recording_parts};
-pub(crate) use corruption::state_problem;
-pub(crate) use gate::{Candidate, Refused};
+pub use auth::caller::Caller;
+pub(crate) use backups::copies::{RECORDING_PART_BYTES, recording_parts};
+pub(crate) use backups::saves::{SAVE_PART_BYTES, Saves};
+pub(crate) use budgets::amounts::{Budget, ByIdentity, Fit, Share};
+pub(crate) use budgets::large_commands::LARGE_BYTES;
+pub(crate) use budgets::message_budgets::{Charge, Class, ConnectionBudget, MessageBudgets};
+pub(crate) use budgets::patience::within_callers_time;
+pub(crate) use budgets::request_space::{RequestBudget, RequestSpace, SMALL_BYTES, Unreserved};
+pub(crate) use budgets::usage::Usage;
+pub(crate) use compaction::Compaction;
+pub(crate) use corruption::alarm::state_problem;
+pub(crate) use gate::Refused;
+pub(crate) use gate::candidate::Candidate;
+pub(crate) use gate::quota::quota_problem;
+pub use handle::Services;
+pub use health::probes::{Check, Probe};
 pub use keys::RangeParts;
-pub(crate) use large_commands::LARGE_BYTES;
-pub(crate) use message_budgets::{Charge, Class, ConnectionBudget, MessageBudgets};
 pub use monitor::{ServicesMonitor, ServicesStatus};
 pub(crate) use options::ServicesConfig;
 pub use options::{ServiceLimits, ServiceOptions};
-pub(crate) use patience::within_callers_time;
-pub use probes::{Check, Probe};
 pub(crate) use proposer::{NoOutput, Proposal, Retry};
-pub(crate) use quota::quota_problem;
 pub use raft_server_store::etcd_types::ETCD_VERSION;
 pub(crate) use read_threads::{ReadKind, ReadThreads, Turn};
-pub(crate) use request_space::{RequestBudget, RequestSpace, SMALL_BYTES, Unreserved};
+pub use replica::call_counts::MethodStatus;
+pub(crate) use replica::call_counts::{CountedCall, MethodCounters};
 pub(crate) use room::UNCHARGED_BYTES;
-pub(crate) use saves::{SAVE_PART_BYTES, Saves};
-pub use signed_tokens::SignedTokens;
-pub use state::Services;
 pub(crate) use tasks::ServiceTasks;
-pub use token_keys::{SignMethod, TokenKeyError, TokenKeys};
-pub(crate) use usage::Usage;
-pub(crate) use watchers::response::SharedResponse;
+pub use tokens::signed_tokens::SignedTokens;
+pub use tokens::token_keys::{SignMethod, TokenKeyError, TokenKeys};
+pub(crate) use watches::response::SharedResponse;
 pub(crate) use when_woken::{WhenWoken, when_woken};

@@ -8,18 +8,17 @@ use raft_core::NodeId;
 use raft_server_protocol::settings::ReplicatedSetting;
 use raft_server_store::StoreFigures;
 use raft_server_store::etcd_types::{Code, Error};
-use tokio::time::Instant;
 
-use super::call_counts::{MethodCounters, MethodStatus};
-use super::corruption::state_problem;
-use super::counters::CountedRequest;
-use super::probes::Check;
-use super::quota::quota_problem;
-use super::state::{Batches, Services, State};
+use super::corruption::alarm::state_problem;
+use super::gate::quota::quota_problem;
+use super::handle::Services;
+use super::health::probes::Check;
+use super::parts::SharedParts;
+use super::replica::call_counts::MethodStatus;
 
 /// Reads the counters of the services. Does not keep the store open.
 #[derive(Clone, Debug)]
-pub struct ServicesMonitor(Weak<State>, Weak<Batches>);
+pub struct ServicesMonitor(Weak<SharedParts>);
 
 /// The counters of the services of one node at one moment.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -79,47 +78,7 @@ impl Services {
     /// A reader of the counters.
     #[must_use]
     pub fn monitor(&self) -> ServicesMonitor {
-        ServicesMonitor(Arc::downgrade(&self.0), Arc::downgrade(&self.1))
-    }
-
-    /// Counts a read that has a result. The node counts barriers, which reads share or do not need.
-    pub(crate) fn count_read(&self) {
-        self.0.counters.reads.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Passes the read barrier of the linearizable reads that wait, and counts it if it is slow or fails.
-    pub(super) async fn counted_barrier(&self) -> Result<(), Error> {
-        let began = Instant::now();
-        let passed = self.read_barrier().await;
-        self.0.counters.add_barrier(began.elapsed(), passed.is_ok());
-        passed
-    }
-
-    /// Runs a check of a probe, and counts the result for `/health`.
-    pub(crate) async fn counted_check(&self, check: Check) -> Result<(), String> {
-        let (verdict, counters) = (self.check(check).await, &self.0.counters);
-        if matches!(check, Check::Health { .. }) {
-            let count = if verdict.is_ok() {
-                &counters.health_successes
-            } else {
-                &counters.health_failures
-            };
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        verdict
-    }
-
-    /// The counters of the methods with these paths, which are the same in each call.
-    pub(crate) fn method_counters(&self, paths: &[&'static str]) -> &[Arc<MethodCounters>] {
-        self.0
-            .counters
-            .methods
-            .get_or_init(|| paths.iter().copied().map(MethodCounters::new).collect())
-    }
-
-    /// Counts a request to the port when the result is dropped.
-    pub(crate) fn count_request(&self) -> CountedRequest<'_> {
-        CountedRequest::new(&self.0.counters)
+        ServicesMonitor(Arc::downgrade(&self.parts.shared))
     }
 }
 
@@ -127,9 +86,8 @@ impl ServicesMonitor {
     /// Runs a check of a probe.
     #[doc(hidden)]
     pub async fn check(&self, check: Check) -> Result<(), String> {
-        let (state, batches) =
-            self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
-        Services(state, batches).counted_check(check).await
+        let parts = self.0.upgrade().ok_or_else(|| Error::STOPPED.to_string())?;
+        parts.health.counted_check(check).await
     }
 
     /// What the [console](crate::native_port::Console::overview) of another member reports, through the connection
@@ -138,46 +96,47 @@ impl ServicesMonitor {
     /// # Errors
     /// Why there is none, as a text.
     pub async fn overview_of(&self, member: NodeId) -> Result<Bytes, String> {
-        let (state, batches) =
-            self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
-        Services(state, batches).overview_of(member).await
+        let parts = self.0.upgrade().ok_or_else(|| Error::STOPPED.to_string())?;
+        parts.peers.overview_of(member).await
     }
 
     /// Waits until the store has the client URLs of this member. The caller limits the time.
     #[doc(hidden)]
     pub async fn until_published(&self) {
-        let Some((state, batches)) = self.0.upgrade().zip(self.1.upgrade()) else { return };
-        let (own, services) = (state.config.node, Services(state, batches));
-        let has_urls = || services.record_of(own).is_some_and(|it| !it.client_urls.is_empty());
-        services.until_in_tables(has_urls).await;
+        let Some(parts) = self.0.upgrade() else { return };
+        let own = parts.replica.config.node;
+        let has_urls = || parts.members.record_of(own).is_some_and(|it| !it.client_urls.is_empty());
+        parts.replica.until_in_tables(has_urls).await;
     }
 
     /// Why the corruption check keeps clients from this member, if it does.
     #[must_use]
     pub fn state_problem(&self) -> Option<String> {
-        let state = self.0.upgrade()?;
+        let parts = self.0.upgrade()?;
+        let replica = &parts.replica;
         let checking = || "the corruption check at the start has not ended".to_owned();
-        let found = state_problem(&state.reader, state.config.node);
-        found.or_else(|| state.is_checking_at_start().then(checking))
+        let found = state_problem(&replica.reader, replica.config.node);
+        found.or_else(|| parts.readiness.is_checking_at_start().then(checking))
     }
 
     /// Why the cluster refuses writes, while the alarm `NOSPACE` is raised.
     #[must_use]
     pub fn quota_problem(&self) -> Option<String> {
-        quota_problem(&self.0.upgrade()?.reader)
+        quota_problem(&self.0.upgrade()?.replica.reader)
     }
 
     /// The current values, which are read one after the other. `None` once the services have ended.
     #[must_use]
     pub fn status(&self) -> Option<ServicesStatus> {
-        let state = self.0.upgrade()?;
-        let (counters, read) = (&state.counters, |it: &AtomicU64| it.load(Ordering::Relaxed));
-        let (watches, current) = (counters.watches.used(), state.hub.current_watches());
-        let store = state.reader.figures();
+        let parts = self.0.upgrade()?;
+        let replica = &parts.replica;
+        let (counters, read) = (&replica.counters, |it: &AtomicU64| it.load(Ordering::Relaxed));
+        let (watches, current) = (counters.watches.used(), parts.dispatcher.current_watches());
+        let store = replica.reader.figures();
         Some(ServicesStatus {
             store,
-            store_bytes_max: state.size_bytes_max(store.size_bytes),
-            retention: state.retention_settings().into(),
+            store_bytes_max: parts.quota.size_bytes_max(store.size_bytes),
+            retention: parts.compaction.retention_settings().into(),
             watches: watches as u64,
             slow_watches: watches.saturating_sub(current) as u64,
             watch_streams: counters.watch_streams.used() as u64,
@@ -188,17 +147,17 @@ impl ServicesMonitor {
             health_failures: read(&counters.health_failures),
             promotions: read(&counters.promotions),
             failed_promotions: read(&counters.failed_promotions),
-            failed_logins: state.access_log.failed_logins(),
-            is_sweeping_fully: state.reader.is_sweeping_fully(),
+            failed_logins: parts.auth.access_log.failed_logins(),
+            is_sweeping_fully: replica.reader.is_sweeping_fully(),
             events_sent: read(&counters.events_sent),
-            leases: state.reader.tables(|tables| tables.leases.len()) as u64,
-            differing_members: state.reader.tables(|tables| tables.differing().collect()),
-            state_differs: state_problem(&state.reader, state.config.node).is_some(),
-            divergent_peers: state.node.divergences().borrow().len() as u64,
+            leases: replica.reader.tables(|tables| tables.leases.len()) as u64,
+            differing_members: replica.reader.tables(|tables| tables.differing().collect()),
+            state_differs: state_problem(&replica.reader, replica.config.node).is_some(),
+            divergent_peers: replica.node.divergences().borrow().len() as u64,
             leases_expired: read(&counters.leases_expired),
             requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
             methods: counters.methods.get().into_iter().flatten().map(|it| it.status()).collect(),
-            slow_requests: state
+            slow_requests: replica
                 .config
                 .options
                 .reporter

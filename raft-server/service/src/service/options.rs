@@ -9,9 +9,9 @@ use raft_server_protocol::space::SpaceMonitor;
 use raft_server_store::etcd_types::{OPS_MAX, REQUEST_BYTES_MAX};
 use raft_transport_quic::UdpNetwork;
 
+use super::budgets::message_budgets::MessageBudgets;
 use super::console::Console;
-use super::message_budgets::MessageBudgets;
-use super::signed_tokens::SignedTokens;
+use super::tokens::signed_tokens::SignedTokens;
 use crate::timing::RequestReporter;
 
 /// How a node serves watches, leases and users.

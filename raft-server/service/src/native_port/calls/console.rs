@@ -38,7 +38,7 @@ pub(super) fn permit_administration(
     action: &'static str,
 ) -> Result<(), Reply> {
     let grants = caller.grants();
-    let of_user = context.service.services().user_of_certificate(grants);
+    let of_user = context.service.services().auth().user_of_certificate(grants);
     let grants = of_user.as_ref().map_or(grants, |(grants, _)| grants);
     grants.permit_administration(action).map_err(|denied| invalid(&denied))
 }

@@ -11,13 +11,13 @@ pub(super) async fn while_led<T>(
     services: &Services,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    services.check_state().await?;
-    if !services.has_leader() {
+    services.corruption().check_state().await?;
+    if !services.readiness().has_leader() {
         return Err(Error::NO_LEADER);
     }
     tokio::select! {
         biased;
         done = work => done,
-        () = services.without_leader(Duration::ZERO) => Err(Error::LEADER_FAILED),
+        () = services.readiness().without_leader(Duration::ZERO) => Err(Error::LEADER_FAILED),
     }
 }

@@ -20,15 +20,20 @@ pub(super) async fn force(
     }
     // The leader checks no rights, and this node may lag.
     let permitted = async {
-        services.read_barrier().await?;
-        services.permit_administration(caller, "change the members").await
+        services.readiness().read_barrier().await?;
+        services.auth().permit_administration(caller, "change the members").await
     };
     if let Err(error) = permitted.await {
         return failure(&error, false);
     }
-    let time_max = services.deadline() - Instant::now();
+    let time_max = services.replica().deadline() - Instant::now();
     let change = change_of(change);
-    match services.node().force_membership_change_within(change, if_version, time_max).await {
+    match services
+        .replica()
+        .node()
+        .force_membership_change_within(change, if_version, time_max)
+        .await
+    {
         Ok(version) => Reply::MembershipChanged(version),
         Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => invalid(&refusal),
         Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {

@@ -18,7 +18,7 @@ pub(super) async fn serve(
     if let Err(denied) = permit_administration(context, caller, "read recordings") {
         return replies.send(denied).await.map(drop);
     }
-    let (mut rest, _place) = match context.service.services().recording(moment).await {
+    let (mut rest, _place) = match context.service.services().backups().recording(moment).await {
         Ok(recording) => recording,
         Err(error) if error.code() == Code::Unavailable => {
             return replies.send(Reply::Unavailable(error.to_string())).await.map(drop);

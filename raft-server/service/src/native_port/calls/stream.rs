@@ -101,9 +101,10 @@ impl<'a> Calls<'a> {
         } else {
             let (services, client) = (context.service.services(), || caller.identity(None));
             let request = |method| TimedRequest { method, client: &client, parent: None };
-            let reporter = services.reporter().zip(timing::method_of_call(&call).map(request));
+            let reporter =
+                services.replica().reporter().zip(timing::method_of_call(&call).map(request));
             let serve = || leases::serve(services, caller, &context.config.limits, call);
-            timed(reporter, services.node(), serve, timing::failure_of_call).await
+            timed(reporter, services.replica().node(), serve, timing::failure_of_call).await
         }
     }
 

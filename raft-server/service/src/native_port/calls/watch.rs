@@ -39,14 +39,15 @@ pub(super) async fn serve(
         return Ok(Some(invalid(&"the range is empty: its end must be above its start")));
     }
     // Otherwise a node that lags would take earlier writes for new ones.
-    if let Err(error) = while_led(services, services.prepare_read(false)).await {
+    if let Err(error) = while_led(services, services.freshness().prepare_read(false)).await {
         return Ok(Some(failure(&error, false)));
     }
     request.from = request.from.map(|from| from.max(Revision(1)));
-    let mut responses = pin!(services.watch_shared(caller.clone(), requests(&request)));
+    let mut responses = pin!(services.watches().watch_shared(caller.clone(), requests(&request)));
     // Longer than an election takes.
-    let mut cut_off = pin!(services.without_leader(2 * services.election_timeout()));
-    let mut differs = pin!(services.until_state_differs());
+    let mut cut_off =
+        pin!(services.readiness().without_leader(2 * services.replica().election_timeout()));
+    let mut differs = pin!(services.corruption().until_state_differs());
     loop {
         let response = tokio::select! {
             biased;

@@ -1,6 +1,7 @@
 //! What a member does while the corruption check has named it: it serves no client, and does not lead.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{MembershipChange, NodeId, Priority};
@@ -8,7 +9,7 @@ use raft_server_store::KvReader;
 use raft_server_store::etcd_types::Error;
 use tokio::time::sleep;
 
-use crate::service::state::Services;
+use super::Corruption;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::corruption";
@@ -24,11 +25,11 @@ pub(crate) fn state_problem(reader: &KvReader, node: NodeId) -> Option<String> {
     differs.then(|| text(node)).or_else(|| is_undecided.then(|| undecided.to_owned()))
 }
 
-impl Services {
+impl Corruption {
     /// Fails if this member is named. Waits for the check at the start before.
     pub(crate) async fn check_state(&self) -> Result<(), Error> {
-        if self.0.is_checking_at_start() {
-            Box::pin(self.until_replayed()).await?;
+        if self.readiness.is_checking_at_start() {
+            Box::pin(self.readiness.until_replayed()).await?;
         }
         if self.differs() { Err(self.refusal_for_state()) } else { Ok(()) }
     }
@@ -36,53 +37,54 @@ impl Services {
     /// Waits until this member is named, and returns the error with which its streams end.
     pub(crate) async fn until_state_differs(&self) -> Error {
         // The sender exists as long as the services.
-        let _ = self.0.readiness.differs.subscribe().wait_for(|it| *it).await;
+        let _ = self.is_named.subscribe().wait_for(|it| *it).await;
         self.refusal_for_state()
     }
 
-    pub(in crate::service) async fn follow_own_alarm(self) {
+    pub(crate) async fn follow_own_alarm(self: Arc<Self>) {
         loop {
-            self.until_in_tables(|| self.differs()).await;
-            self.0.readiness.differs.send_replace(true);
-            tracing::error!(target: TARGET, "{}", text(self.0.config.node));
+            self.replica.until_in_tables(|| self.differs()).await;
+            self.is_named.send_replace(true);
+            tracing::error!(target: TARGET, "{}", text(self.replica.config.node));
             while self.differs() {
-                if self.leads() {
+                if self.replica.leads() {
                     self.give_up_leadership().await;
                 }
                 sleep(POLL_INTERVAL).await;
             }
-            self.0.readiness.differs.send_replace(false);
+            self.is_named.send_replace(false);
             tracing::info!(target: TARGET, "the alarm CORRUPT is disarmed: this member serves clients again");
         }
     }
 
     fn differs(&self) -> bool {
-        self.0.reader.tables(|tables| tables.differs(self.0.config.node.get()))
+        self.replica.reader.tables(|tables| tables.differs(self.replica.config.node.get()))
     }
 
     /// Not etcd's error: with its code and text, clients do not turn to another member.
     fn refusal_for_state(&self) -> Error {
-        Error::unavailable(&text(self.0.config.node))
+        Error::unavailable(&text(self.replica.config.node))
     }
 
     /// A leader would send its store to others in snapshots. It leads on until a voter that is not named has caught up.
     async fn give_up_leadership(&self) {
-        let (node, raft) = (self.0.config.node, self.0.node.status().await.raft);
-        let named: BTreeSet<_> = self.0.reader.tables(|it| it.differing().map(NodeId).collect());
+        let (node, raft) = (self.replica.config.node, self.replica.node.status().await.raft);
+        let named: BTreeSet<_> =
+            self.replica.reader.tables(|it| it.differing().map(NodeId).collect());
         let voters = raft.membership.voters.iter().copied().filter(|it| !named.contains(it));
         let matched = voters.filter_map(|it| Some((raft.progress.get(&it)?.match_index, it)));
         let Some((_, to)) = matched.max().filter(|it| it.0 >= raft.commit_index) else { return };
         if raft.membership.priority(node) > raft.membership.priority(to) {
             // The next leader would give way to it.
             let change = MembershipChange::SetPriority { node, priority: Priority(0) };
-            if self.0.node.change_membership(change, None).await.is_ok() {
+            if self.replica.node.change_membership(change, None).await.is_ok() {
                 tracing::warn!(target: TARGET, "this member has priority 0 from now on, so that it does not lead");
             }
         }
-        if let Err(error) = self.0.node.transfer_leadership(Some(to)).await {
+        if let Err(error) = self.replica.node.transfer_leadership(Some(to)).await {
             tracing::warn!(target: TARGET, %error, "this member has the alarm CORRUPT, and still leads");
             // A transfer holds up the writes.
-            sleep(self.election_timeout()).await;
+            sleep(self.replica.election_timeout()).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! When the members compare their stores, and what the leader does with the result.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Acquire;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -12,8 +12,8 @@ use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, sleep};
 
+use super::Corruption;
 use super::verdict::{is_confirmed, judge};
-use crate::service::state::{Services, State};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::corruption";
@@ -25,10 +25,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// of a large store busy, and replace the digest of a slow member before its end every time.
 const PAUSE_FOR_ONE_CHECK: u32 = 4;
 
-impl Services {
+impl Corruption {
     /// Requests the check at the start, and the periodic ones while this node leads.
-    pub(in crate::service) async fn request_checks(self) {
-        let (options, mut digests) = (&self.0.config.options, self.0.node.digests());
+    pub(crate) async fn request_checks(self: Arc<Self>) {
+        let (options, mut digests) = (&self.replica.config.options, self.replica.node.digests());
         if options.corruption_check_at_start {
             self.request_check_while(|| true).await;
         }
@@ -36,10 +36,10 @@ impl Services {
         // The interval begins at the end of a check, whoever has requested that: a new one would replace it.
         while let Ok(last) = digests.wait_for(|it| !it.is_computing).await.map(|it| it.requested) {
             let due = async {
-                sleep(pause_after_check(interval, self.0.reader.size_bytes())).await;
-                let mut leadership = self.0.node.subscribe();
+                sleep(pause_after_check(interval, self.replica.reader.size_bytes())).await;
+                let mut leadership = self.replica.node.subscribe();
                 let _ = leadership.wait_for(|it| it.role == RoleKind::Leader).await;
-                self.request_check_while(|| self.leads()).await;
+                self.request_check_while(|| self.replica.leads()).await;
             };
             tokio::select! {
                 biased;
@@ -52,7 +52,7 @@ impl Services {
     async fn request_check_while(&self, is_wanted: impl Fn() -> bool) {
         let mut pause = PAUSE_MIN;
         while is_wanted() {
-            self.until_leader_is(true).await;
+            self.readiness.until_leader_is(true).await;
             let Err(error) = self.request_check().await else { return };
             if pause == PAUSE_MAX {
                 tracing::warn!(target: TARGET, "a corruption check cannot begin: {error}");
@@ -64,70 +64,66 @@ impl Services {
 
     async fn request_check(&self) -> Result<(), Error> {
         // A member that catches up would otherwise repeat the command, and each replaces the check before it.
-        self.read_barrier().await?;
-        self.check_members().await?;
-        requested(self.propose(None, Op::Check(Empty {})).await.map(drop))
+        self.readiness.read_barrier().await?;
+        self.upgrade.check_members().await?;
+        requested(self.proposer.propose(None, Op::Check(Empty {})).await.map(drop))
     }
 
     /// Waits for the check at the start, if there is one: as long as a call may take, and `patience` without a
     /// leader. The check goes on after that.
-    pub(in crate::service) async fn until_checked(&self, patience: Duration) {
-        if !self.0.config.options.corruption_check_at_start {
+    pub(crate) async fn until_checked(&self, patience: Duration) {
+        if !self.replica.config.options.corruption_check_at_start {
             return;
         }
-        let (node, mut digests) = (self.0.config.node, self.0.node.digests());
+        let (node, mut digests) = (self.replica.config.node, self.replica.node.digests());
         let confirmed = digests.wait_for(|it| {
-            is_confirmed(&it.by_index, &self.0.membership.borrow().membership, node)
+            is_confirmed(&it.by_index, &self.replica.membership.borrow().membership, node)
         });
-        let wait = wait_at_start(self.deadline() - Instant::now(), self.0.reader.size_bytes());
+        let wait = wait_at_start(
+            self.replica.deadline() - Instant::now(),
+            self.replica.reader.size_bytes(),
+        );
         let obstacle = tokio::select! {
             biased;
             _ = self.until_state_differs() => return,
             () = confirmed.map(drop) => {
                 return tracing::info!(target: TARGET, "the store has passed the corruption check at the start");
             }
-            () = self.without_leader(patience) => "there is no leader",
+            () = self.readiness.without_leader(patience) => "there is no leader",
             () = sleep(wait) => "it has no result yet",
         };
         tracing::warn!(target: TARGET, "this member serves clients before the end of its corruption check: {obstacle}");
     }
 
     /// Raises the alarm of each member that differs, while this node leads.
-    pub(in crate::service) async fn judge_digests(self) {
-        let mut digests = self.0.node.digests();
+    pub(crate) async fn judge_digests(self: Arc<Self>) {
+        let mut digests = self.replica.node.digests();
         // An alarm that is disarmed is raised again by the next check, not by the same one.
         let mut raised: BTreeMap<Option<NodeId>, LogIndex> = BTreeMap::new();
         while digests.changed().await.is_ok() {
-            if !self.leads() {
+            if !self.replica.leads() {
                 // A new leader receives the digests of its followers again.
                 continue;
             }
-            let named = self.0.reader.tables(|it| it.differing().map(NodeId).collect());
-            let membership = self.0.membership.borrow().membership.clone();
+            let named = self.replica.reader.tables(|it| it.differing().map(NodeId).collect());
+            let membership = self.replica.membership.borrow().membership.clone();
             let differing = judge(&digests.borrow_and_update().by_index, &membership, &named);
             for (member, index) in differing {
                 let id = member.map_or(0, NodeId::get);
                 if raised.get(&member) >= Some(&index) {
                     continue;
                 }
-                if named.contains(&NodeId(id)) || self.propose(None, Op::Differs(id)).await.is_ok()
+                if named.contains(&NodeId(id))
+                    || self.proposer.propose(None, Op::Differs(id)).await.is_ok()
                 {
                     raised.insert(member, index);
                     log_verdict(member, index);
                 } else {
-                    sleep(self.election_timeout()).await;
+                    sleep(self.replica.election_timeout()).await;
                     digests.mark_changed();
                 }
             }
         }
-    }
-}
-
-impl State {
-    /// Whether clients wait for the check at the start.
-    pub(in crate::service) fn is_checking_at_start(&self) -> bool {
-        self.config.options.corruption_check_at_start
-            && !self.readiness.has_replayed_now.load(Acquire)
     }
 }
 

@@ -1,0 +1,163 @@
+//! The service Cluster.
+
+mod announcement;
+mod changes;
+mod peer_urls;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::{Membership, NodeId};
+use raft_server_store::etcd_types::etcd::{Member, MemberListRequest, MembersResponse};
+use raft_server_store::etcd_types::{Error, store};
+use tokio::time::timeout;
+
+use self::peer_urls::have_address;
+use super::auth::Auth;
+use super::auth::caller::Caller;
+use super::proposer::Proposer;
+use super::readiness::Readiness;
+use super::replica::Replica;
+use super::upgrade::Upgrade;
+
+/// How long the first list after a start waits for this member to replay its log and to be announced.
+const START_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Lists, changes and announces members.
+pub(crate) struct Members {
+    replica: Arc<Replica>,
+    readiness: Arc<Readiness>,
+    auth: Arc<Auth>,
+    proposer: Arc<Proposer>,
+    upgrade: Arc<Upgrade>,
+}
+
+impl Members {
+    pub(super) fn new(
+        replica: &Arc<Replica>,
+        readiness: &Arc<Readiness>,
+        auth: &Arc<Auth>,
+        proposer: &Arc<Proposer>,
+        upgrade: &Arc<Upgrade>,
+    ) -> Self {
+        Self {
+            replica: Arc::clone(replica),
+            readiness: Arc::clone(readiness),
+            auth: Arc::clone(auth),
+            proposer: Arc::clone(proposer),
+            upgrade: Arc::clone(upgrade),
+        }
+    }
+
+    pub(crate) async fn member_list(
+        &self,
+        _: &Caller,
+        request: MemberListRequest,
+    ) -> Result<MembersResponse, Error> {
+        if request.linearizable {
+            self.readiness.read_barrier().await?;
+        }
+        let (own, urls) =
+            (self.replica.config.node.get(), &self.replica.config.options.client_urls);
+        let started = async {
+            // After a start, this node has to learn again that its last entries are committed.
+            let _ = self.readiness.until_replayed().await;
+            if !urls.is_empty() {
+                self.replica
+                    .until(|reader| reader.tables(|it| it.members.contains_key(&own)))
+                    .await;
+            }
+        };
+        // An operator needs the list also from a member that does not get so far.
+        let _ = timeout(START_TIME_MAX, started).await;
+        let members = self.members().await;
+        Ok(MembersResponse { header: self.replica.header_at(0), members })
+    }
+
+    /// Whether this member is a learner, or its promotion is not complete.
+    pub(super) fn is_learner(&self) -> bool {
+        let node = self.replica.config.node;
+        is_learner_in(&self.replica.node.committed_membership(), node)
+            || is_learner_in(&self.replica.membership.borrow().membership, node)
+    }
+
+    /// The committed members. Operators stop a member once a change is listed, and that may cost the quorum while the
+    /// change is only in the log.
+    pub(super) async fn members(&self) -> Vec<Member> {
+        // A read barrier may end before the node has published what it has committed.
+        self.replica.node.status().await;
+        let membership = self.replica.node.committed_membership();
+        membership.members().into_iter().map(|node| self.member(&membership, node)).collect()
+    }
+
+    pub(super) fn member(&self, membership: &Membership, node: NodeId) -> Member {
+        let (info, is_learner) = (membership.nodes.get(&node), is_learner_in(membership, node));
+        let mut record = self.record_of(node);
+        if node == self.replica.config.node {
+            record = Some(self.with_own_attributes(record.unwrap_or_default()));
+        }
+        // One that etcd's API has added has no name until it starts. Other nodes may never announce one.
+        let is_announced_later =
+            info.is_some_and(|it| it.client_address.is_empty()) && (is_learner || record.is_some());
+        let store::Member { mut name, client_urls, mut peer_urls, .. } = record.unwrap_or_default();
+        if name.is_empty() && !is_announced_later {
+            name = format!("node-{node}");
+        }
+        if let Some(info) = info.filter(|it| !have_address(&peer_urls, &it.peer_address)) {
+            // The members of a cluster have the same scheme, as a rule.
+            let own =
+                self.replica.config.options.peer_urls.first().and_then(|it| it.split_once("://"));
+            let scheme = own.map_or("https", |(scheme, _)| scheme);
+            peer_urls = vec![format!("{scheme}://{}", info.peer_address)];
+        }
+        Member {
+            id: node.get(),
+            name,
+            peer_ur_ls: peer_urls,
+            client_ur_ls: client_urls,
+            is_learner,
+        }
+    }
+
+    /// What the store has about a member.
+    pub(super) fn record_of(&self, node: NodeId) -> Option<store::Member> {
+        self.replica.reader.tables(|tables| tables.members.get(&node.get()).cloned())
+    }
+
+    /// The record of this member with what its configuration says.
+    fn with_own_attributes(&self, mut record: store::Member) -> store::Member {
+        let (node, options) = (self.replica.config.node, &self.replica.config.options);
+        if let Some(info) = self.replica.membership.borrow().membership.nodes.get(&node)
+            && !have_address(&record.peer_urls, &info.peer_address)
+            && have_address(&options.peer_urls, &info.peer_address)
+        {
+            record.peer_urls.clone_from(&options.peer_urls);
+        }
+        let name = match options.name.as_str() {
+            "" => format!("node-{node}"),
+            name => name.to_owned(),
+        };
+        store::Member { node: node.get(), name, client_urls: options.client_urls.clone(), ..record }
+    }
+}
+
+/// A joint configuration still needs a quorum of the outgoing voters, so those are the voters that clients see.
+fn is_learner_in(membership: &Membership, node: NodeId) -> bool {
+    let voters = if membership.is_joint() { &membership.outgoing } else { &membership.voters };
+    membership.contains(node) && !voters.contains(&node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn joint_configuration_is_listed_with_its_outgoing_voters() {
+        let mut membership = Membership::of_voters([1, 3].map(NodeId));
+        membership.learners.insert(NodeId(2));
+        let learners = |it: &Membership| [1, 2, 3, 4].map(|node| is_learner_in(it, NodeId(node)));
+        assert_eq!(learners(&membership), [false, true, false, false]);
+        membership.outgoing.extend([1, 2].map(NodeId));
+        assert_eq!(learners(&membership), [false, false, true, false]);
+    }
+}

@@ -1,0 +1,68 @@
+//! Makes commands of the operations of etcd's API.
+
+use bytes::Bytes;
+use raft_server_protocol::commands::SessionSerial;
+use raft_server_protocol::space::SpaceUse;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::{Account, Command, Output};
+use raft_server_store::etcd_types::{Code, Error, REQUEST_BYTES_MAX};
+use raft_server_store::{Version4, Version5};
+
+use super::{Proposal, Proposer, Retry};
+
+impl Proposer {
+    /// Applies an operation at most once.
+    pub(crate) async fn propose(&self, account: Option<Account>, op: Op) -> Result<Output, Error> {
+        // Version 5 has other rules only for these.
+        let differs = matches!((&op, &account), (Op::Auth(_), _) | (Op::Grant(_), Some(_)));
+        let mut proposal = self.proposal(account, op)?;
+        if differs && self.versions.is_version5_agreed() {
+            proposal.command = Version5(proposal.command).encode();
+        }
+        Output::from_bytes(&self.propose_with(&proposal, Retry::WhileRefused).await?.output)
+    }
+
+    /// Applies an operation unless its session has. Returns the output of [`Version4::InSession`].
+    pub(crate) async fn propose_in(
+        &self,
+        session: SessionSerial,
+        account: Option<Account>,
+        op: Op,
+    ) -> Result<Bytes, Error> {
+        let mut proposal = self.proposal(account, op)?;
+        proposal.command = Version4::InSession(session, proposal.command).encode();
+        Ok(self.propose_with(&proposal, Retry::WhileRefused).await?.output)
+    }
+
+    /// Proposes the command of a follower, if the disk has space for it.
+    pub(crate) async fn propose_as_leader(&self, command: Bytes) -> Result<Bytes, Error> {
+        let inner = Version5::decode(&command).map_or_else(|| command.clone(), |it| it.0);
+        let op = Command::from_bytes(&inner).and_then(|command| command.op);
+        let space_use = op.map_or(SpaceUse::Writes, |op| op.space_use());
+        if !self.replica.leads() {
+            return Err(Error::NO_LEADER);
+        }
+        match self.propose_with(&Proposal { command, space_use }, Retry::Never).await {
+            Ok(proposed) => Ok(proposed.output),
+            Err(failure) if failure.is_passing() => Err(Error::NO_LEADER),
+            Err(failure) => Err(failure.into()),
+        }
+    }
+
+    fn proposal(&self, account: Option<Account>, op: Op) -> Result<Proposal, Error> {
+        let (space_use, mut bytes_max) = (op.space_use(), self.replica.options().request_bytes_max);
+        if !matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_)) {
+            // A low limit must not keep leases from expiring, or a member from announcing itself.
+            bytes_max = REQUEST_BYTES_MAX;
+        }
+        let command = Command { account, op: Some(op) }.to_bytes();
+        if command.len() > bytes_max {
+            return Err(Error::TOO_LARGE);
+        }
+        Ok(Proposal { command, space_use })
+    }
+}
+
+pub(crate) fn other_outcome() -> Error {
+    Error::new(Code::Internal, "the output is that of another kind of command")
+}
