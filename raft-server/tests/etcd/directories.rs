@@ -471,6 +471,32 @@ fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
     members.assert_value(0, "", "other");
 }
 
+#[test]
+fn undone_restore_of_a_migrated_member_names_the_node_with_the_later_writes() {
+    let (mut members, saved) = (Members::new(1), database("saved"));
+    let [data, member, aside] = ["m0.etcd", "m0.etcd/member", "aside"].map(|it| members.path(it));
+    write_member(&members, (0, 1), 77, &saved, &["of etcd"]);
+    members.start(0, "");
+    members.put(0, "later");
+    members.kill(0);
+    move_snap_and_wal(&member, &aside);
+    restore_inside_member(&members, &saved);
+    members.start(0, "");
+    members.assert_value(0, "", "saved");
+    members.kill(0);
+    move_snap_and_wal(&member, &members.path("restored"));
+    move_snap_and_wal(&aside, &member);
+    members.start(0, "");
+    assert!(members.refusal(0).contains("An earlier node in `superseded`"));
+    let earlier = fs::read_dir(data.join("superseded")).unwrap().next().unwrap().unwrap().path();
+    for name in ["IDENTITY", "log", "store", "snapshots"] {
+        fs::rename(data.join(name), aside.join(name)).unwrap();
+        fs::rename(earlier.join(name), data.join(name)).unwrap();
+    }
+    members.start(0, "");
+    members.assert_value(0, "", "later");
+}
+
 /// With the mark of the earlier node, an import that is interrupted would leave a `member` that seems to lack its node.
 #[test]
 fn restore_inside_a_member_that_the_node_has_created_does_not_keep_its_mark() {

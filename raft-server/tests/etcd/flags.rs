@@ -168,12 +168,13 @@ impl Members {
         voters.iter().for_each(|&at| self.until_listed(at, voters));
     }
 
-    /// Waits until the voters have these names and their peer URLs.
+    /// Waits until the voters have these names and their URLs, and so have started.
     fn until_listed(&self, at: usize, voters: &[usize]) {
         let listed = || self.ok(at, "", "cluster/member/list", &json!({}))["members"].clone();
         let votes = |it: &Value, member: usize| {
             it["name"] == format!("m{member}")
                 && it["peerURLs"] == json!([self.peer_url(member)])
+                && it["clientURLs"][0].is_string()
                 && it["isLearner"] != true
         };
         let is_complete = |all: &Vec<Value>| {
@@ -185,6 +186,18 @@ impl Members {
             || listed().to_string(),
         );
     }
+}
+
+/// Scripts find the member to replace by its name.
+#[test]
+fn founder_that_has_never_started_is_listed_with_its_name() {
+    let mut members = Members::new(3);
+    let cluster = format!("--initial-cluster={}", members.list(&[0, 1, 2]));
+    (0..2).for_each(|member| members.start(member, &cluster));
+    members.put(0, "served");
+    let listed = members.ok(0, "", "cluster/member/list", &json!({}));
+    let mut all = listed["members"].as_array().unwrap().iter();
+    assert_eq!(all.find(|it| it["peerURLs"][0] == members.peer_url(2)).unwrap()["name"], "m2");
 }
 
 /// Otherwise a rolling restart goes on to the next member, and takes the cluster down.

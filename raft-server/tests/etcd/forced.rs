@@ -101,3 +101,24 @@ fn member_that_is_restored_alone_ends_the_others_only_by_force() {
     (1..3).for_each(|member| assert_left_behind(&mut members, member));
     members.assert_value(0, "", "saved");
 }
+
+/// The first cluster has begun empty, and has no id of etcd. The second one was forced in the same way as the third.
+#[test]
+fn each_restore_with_a_force_ends_the_earlier_cluster_and_says_so() {
+    let (mut members, saved) = (Members::new(2), database("saved"));
+    let cluster = format!("--initial-cluster={}", members.list(&[0, 1]));
+    (0..2).for_each(|member| members.start(member, &cluster));
+    for _ in 0..2 {
+        members.until_voters(&[0, 1]);
+        members.put(1, "later");
+        members.kill(0);
+        restore(&members, 0, 2, 77, &saved);
+        members.start(0, &format!("{cluster} --force-new-cluster"));
+        members.assert_value(0, "", "saved");
+        assert_left_behind(&mut members, 1);
+        until_contains(|| members.log(0), "has made this the only member");
+        assert!(!members.log(0).contains("is ignored"), "{}", members.log(0));
+        fs::remove_dir_all(members.path("m1.etcd")).unwrap();
+        members.join(1, 0, false);
+    }
+}

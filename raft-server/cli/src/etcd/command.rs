@@ -128,6 +128,7 @@ fn configure(
         config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
     (config.creates_member, config.is_forced) = (true, flags.is_forced);
     config.exits_if_left_behind = true;
+    config.services.founder_names = initial.names_by_address();
     Ok((config, warnings))
 }
 

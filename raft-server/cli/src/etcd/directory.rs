@@ -26,6 +26,8 @@ const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Moving all of `member` would reset a node that has created it.
 const CHOICE: &str = "To continue with the node's data, move `snap` and `wal` out of `member`. To continue with the data \
                       in `member`, move IDENTITY, log, store and snapshots out of the data directory, on every member";
+const FORCED: &str = "--force-new-cluster has made this the only member. Writes that only the others had are lost. \
+                      Remove the flag, and add the others with empty data directories";
 
 /// The flags that concern only the data directory.
 #[derive(Debug)]
@@ -104,13 +106,23 @@ impl Directory<'_> {
             }
             (Err(error), _) => return Err(error),
         }
+        let earlier = record.map(|it| it.identity);
         let Some(record) = self.record()? else { return Ok(Prepared::Empty) };
         superseded::reunite(self.path, &record)?;
         if record.is_ready() {
             election::record_node(self.path)?;
         }
         self.begin_run(&record)?;
-        self.force(&record)?;
+        if self.flags.is_forced
+            && record.is_forced
+            && record.run == 0
+            && earlier != Some(record.identity)
+        {
+            // The import of this start has done it.
+            self.notes.push(FORCED.to_owned());
+        } else {
+            self.force(&record)?;
+        }
         Ok(self.record()?.map_or(Prepared::Empty, |record| Prepared::Node(Box::new(record))))
     }
 
@@ -146,6 +158,13 @@ impl Directory<'_> {
         Ok(())
     }
 
+    /// A node that has begun with a stopped etcd leaves no mark by which its `member` would bring it back.
+    fn way_to_earlier_nodes(&self) -> &'static str {
+        const TEXT: &str = ". An earlier node in `superseded` may have writes that `member` lacks: to continue with that \
+                            node, move those four out, and its own in";
+        if self.path.join(superseded::SUPERSEDED_DIRECTORY).exists() { TEXT } else { "" }
+    }
+
     fn holds_restore(&self) -> bool {
         self.path.join(ETCD_DATABASE).is_file() && self.etcd_data().is_ok_and(|it| it.is_restored())
     }
@@ -164,8 +183,9 @@ impl Directory<'_> {
         match change {
             Change::Superseded => Ok(false),
             Change::Written => Err(refusal(format!(
-                "{} has a node, and etcd's data in `member` was written or replaced after that node began. {CHOICE}",
-                self.path.display()
+                "{} has a node, and etcd's data in `member` was written or replaced after that node began. {CHOICE}{}",
+                self.path.display(),
+                self.way_to_earlier_nodes()
             ))),
             // The record still knows the copy for a rollback, in case that is put back.
             Change::Harmless if found.database.is_none() => Ok(true),
@@ -293,7 +313,7 @@ impl Directory<'_> {
         wait_until_closed(self.path, CLOSING_TIME_MAX);
         drop(winner);
         self.notes.push(format!(
-            "the node begins with etcd's data in {path}: {} keys at revision {}, {} further entries of its log, and {} members",
+            "the node begins with etcd's data in {path}: {} keys at revision {}, {} further entries of its log, and a cluster of {}",
             summary.keys,
             summary.revision.get(),
             member.tail.len(),
@@ -334,9 +354,7 @@ impl Directory<'_> {
             let is_changed = continue_alone(self.path, address_of(&self.initial.advertised))?;
             wait_until_closed(self.path, CLOSING_TIME_MAX);
             if is_changed {
-                let note = "--force-new-cluster has made this the only member. Writes that only the others had are \
-                            lost. Remove the flag, and add the others with empty data directories";
-                self.notes.push(note.to_owned());
+                self.notes.push(FORCED.to_owned());
             }
         }
         let Some(mut record) = self.record()? else { return Ok(()) };

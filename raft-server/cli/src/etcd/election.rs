@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use raft_server_daemon::config::Config;
 use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::{Gathering, etcd_cluster_id};
+use raft_server_daemon::server::{Gathering, etcd_ids};
 use raft_server_daemon::terminal::printable::printable;
 use raft_server_daemon::terminal::stderr::note;
 use raft_transport_quic::{ClusterMembers, MembersError};
@@ -159,7 +159,7 @@ impl Election {
 
     /// Whether the cluster that has responded has etcd's id, as clients see it.
     fn has_id_of_etcd(&self, found: &ClusterMembers) -> bool {
-        etcd_cluster_id(found.cluster) == u128::from(self.statement.cluster)
+        etcd_ids::seen_by_clients(found.cluster) == u128::from(self.statement.cluster)
     }
 
     fn is_won(&self, others: &[Statement]) -> bool {

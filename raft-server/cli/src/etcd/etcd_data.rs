@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_core::ClusterId;
 use raft_server_daemon::config::Config;
 use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
 use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::{FORCED_CLUSTER_BIT, LOG_DIRECTORY, MemberData};
+use raft_server_daemon::server::etcd_ids::{continued, forced, last_of};
+use raft_server_daemon::server::{LOG_DIRECTORY, MemberData};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
 use super::election::{Election, Outcome, Rank, Statement, Winner};
@@ -19,10 +19,6 @@ use super::url::Url;
 
 /// The token of the printed import, in place of that of the flags, which members that have joined later do not know.
 const TOKEN: &str = "imported";
-/// The upper half of a cluster id ends in the term and the index of the last entry of etcd that the cluster has begun
-/// with. The highest value of a field stands for all higher ones.
-const TERM_BITS: u32 = 16;
-const INDEX_BITS: u32 = 36;
 
 /// etcd's data in a data directory.
 #[derive(Debug)]
@@ -125,10 +121,12 @@ impl EtcdData {
             Ok(listed) => listed,
             Err(reason) => return Ok(refuse(&reason)),
         };
-        let place = || place_of(&listed, log.cluster_id, log.last, is_forced);
+        let place = || place_of(&listed, log.cluster_id, log.last);
         let election = election(log, &memberships, initial);
         if self.is_restored() || election.is_won_alone() || is_forced && log.is_complete() {
-            return Ok(Beginning::Import(place(), None));
+            let place =
+                if is_forced { forced_place(place(), log.cluster_id, initial) } else { place() };
+            return Ok(Beginning::Import(place, None));
         }
         if is_forced || election.addresses.is_empty() {
             return Ok(refuse(
@@ -136,7 +134,7 @@ impl EtcdData {
             ));
         }
         // All members state one id meanwhile: an empty member that asks them must not see two clusters.
-        let waiting = configure(place_of(&listed, log.cluster_id, (0, 0), false))?;
+        let waiting = configure(place_of(&listed, log.cluster_id, (0, 0)))?;
         Ok(match election.hold(&waiting)? {
             Outcome::Won(winner) => Beginning::Import(place(), Some(winner)),
             Outcome::Running(cluster) if log.has_committed_beyond(last_of(cluster.cluster)) => {
@@ -217,27 +215,18 @@ impl EtcdData {
 }
 
 /// The ids depend on the id of etcd's cluster, and so on its token.
-fn place_of(listed: &Listed, cluster_id: u64, last: (u64, u64), is_forced: bool) -> Place {
+fn place_of(listed: &Listed, cluster_id: u64, last: (u64, u64)) -> Place {
     let first = Place::first(listed, &format!("etcd {cluster_id:x}"));
-    let append = |high: u128, value: u64, bits: u32| {
-        (high << bits) | u128::from(value.min(u64::MAX >> (64 - bits)))
-    };
-    let forced = if is_forced { FORCED_CLUSTER_BIT } else { 0 };
-    let high = ((first.cluster.0 & !FORCED_CLUSTER_BIT) | forced) >> (64 + TERM_BITS + INDEX_BITS);
-    let high = append(append(high, last.0, TERM_BITS), last.1, INDEX_BITS);
-    // Clients see the two halves combined by exclusive or, which gives etcd's id.
-    let cluster = ClusterId((high << 64) | (high ^ u128::from(cluster_id)));
-    Place { cluster, bootstrap: false, ..first }
+    Place { cluster: continued(cluster_id, first.cluster, last), bootstrap: false, ..first }
 }
 
-/// The term and the index that [`place_of`] has put into a cluster id.
-fn last_of(cluster: ClusterId) -> (u64, u64) {
-    let field = |shift: u32, bits: u32| {
-        let max = u64::MAX >> (64 - bits);
-        let value = u64::try_from((cluster.0 >> shift) & u128::from(max));
-        value.ok().filter(|value| *value < max).unwrap_or(u64::MAX)
-    };
-    (field(64 + INDEX_BITS, TERM_BITS), field(64, INDEX_BITS))
+/// The place of the only member, with an id by which the members that it leaves behind know of the force.
+fn forced_place(place: Place, cluster_id: u64, initial: &Initial) -> Place {
+    let of_flags = initial.listed().map(|it| Place::first(&it, &initial.token).cluster);
+    Place {
+        cluster: forced(cluster_id, of_flags.unwrap_or(place.cluster), fastrand::u32(..)),
+        ..place
+    }
 }
 
 /// The part of the member with this log. It is a candidate if it is a voter and can apply its whole log.
@@ -331,24 +320,6 @@ mod tests {
         assert_eq!((first.node, second.node, first.members.len()), (1, 2, 2));
         assert_eq!(first.cluster, second.cluster);
         assert!(place("--name c").unwrap_err().contains("no member `c`"));
-    }
-
-    #[test]
-    fn cluster_id_states_the_end_of_the_log_that_the_cluster_has_begun_with() {
-        let listed = initial("").listed().unwrap();
-        for (last, stated) in [((2, 9), (2, 9)), ((1 << 20, 1 << 40), (u64::MAX, u64::MAX))] {
-            assert_eq!(last_of(place_of(&listed, 7, last, false).cluster), stated);
-        }
-    }
-
-    #[test]
-    fn cluster_id_states_a_force_and_clients_see_the_id_of_etcd() {
-        let listed = initial("").listed().unwrap();
-        for (id, is_forced) in (1..20).flat_map(|id| [(id, false), (id, true)]) {
-            let cluster = place_of(&listed, id, (2, 9), is_forced).cluster;
-            assert_eq!(cluster.0 & FORCED_CLUSTER_BIT != 0, is_forced, "{id}");
-            assert_eq!(raft_server_daemon::server::etcd_cluster_id(cluster), u128::from(id));
-        }
     }
 
     /// A member that joins replays the time at which another member was the only one.

@@ -44,6 +44,15 @@ pub(super) struct Place {
 }
 
 impl Initial {
+    /// The names in `--initial-cluster`, by peer address. A start with data does not check that flag.
+    pub(super) fn names_by_address(&self) -> BTreeMap<String, String> {
+        let named = |item: &String| {
+            let (name, url) = item.split_once('=')?;
+            Some((Url::parse("initial-cluster", url).ok()?.address(), name.to_owned()))
+        };
+        self.cluster.iter().flatten().filter_map(named).collect()
+    }
+
     /// The members of `--initial-cluster`; without that flag, this one alone.
     pub(super) fn listed(&self) -> Result<Listed, String> {
         if let Some(flag) = self.discovery {

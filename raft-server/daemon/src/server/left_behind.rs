@@ -2,7 +2,7 @@
 //! would accept writes.
 //!
 //! The proof is the introduction of that member: a recovery, and nothing else, begins a history that names earlier
-//! ones. A member that was forced on etcd's data knows nothing of this history, so a bit of its cluster id is the proof. Both are
+//! ones. A member that was forced on etcd's data knows nothing of this history, so its cluster id is the proof. Both are
 //! asked for at the member's address, so that a forced copy of its data directory elsewhere ends nothing.
 //! Nothing is recorded: once the forced member is stopped, the others can go on.
 
@@ -14,20 +14,12 @@ use raft_server_node::{NodeHandle, was_recovered_from};
 use raft_transport_quic::{ClusterMembers, MembersQuestion};
 use tokio::time::sleep;
 
+use super::etcd_ids::is_forced_in_place_of;
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::printable::printable;
 
 /// The pause between two questions to a member that refuses this node. Its history may not have an identity yet.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// Set in the id of a cluster that `--force-new-cluster` has begun on data of etcd, and in no other id with such an origin.
-pub const FORCED_CLUSTER_BIT: u128 = 1 << 127;
-
-/// The id of a cluster as clients of etcd see it.
-#[must_use]
-pub fn etcd_cluster_id(cluster: ClusterId) -> u128 {
-    (cluster.0 >> 64) ^ (cluster.0 & u128::from(u64::MAX))
-}
 
 /// Returns when [`find`] has a result.
 pub(super) async fn watch(
@@ -85,12 +77,10 @@ async fn until_refused(node: &NodeHandle) -> bool {
     }
 }
 
-/// Whether another cluster was forced on data of the same cluster of etcd, and has no voter at this address. A cluster
+/// Whether another cluster was forced in the place of this one, and has no voter at this address. A cluster
 /// that has such a voter is an earlier one, whose members are being restored one after another.
 fn was_forced_without(other: &ClusterMembers, own: ClusterId, address: &str) -> bool {
-    other.cluster != own
-        && etcd_cluster_id(other.cluster) == etcd_cluster_id(own)
-        && other.cluster.0 & FORCED_CLUSTER_BIT != 0
+    is_forced_in_place_of(other.cluster, own)
         && other.members.iter().all(|it| it.is_learner || it.peer_address != address)
 }
 

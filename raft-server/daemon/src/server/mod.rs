@@ -4,6 +4,7 @@ mod cluster_mark;
 mod console;
 mod directory;
 mod environment;
+pub mod etcd_ids;
 mod etcd_port;
 mod failure;
 mod gathering;
@@ -31,7 +32,6 @@ pub use failure::{open_failure, store_failure};
 pub use gathering::{Gathering, Heard};
 pub use import::{MemberData, import, import_member};
 pub use joining::ask_for_members;
-pub use left_behind::{FORCED_CLUSTER_BIT, etcd_cluster_id};
 pub use member_list::{MembersOf, difference};
 pub use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_data, check_formats,

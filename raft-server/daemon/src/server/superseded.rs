@@ -17,7 +17,7 @@ use crate::data::node_record::{DRAFT_DIRECTORY, IDENTITY_FILE, NodeRecord};
 use crate::process::exit::{Exit, Failure};
 
 /// The directory, inside the data directory, that has a data directory for each superseded node.
-const SUPERSEDED_DIRECTORY: &str = "superseded";
+pub const SUPERSEDED_DIRECTORY: &str = "superseded";
 /// The files of a node, in the order in which they leave.
 const FILES: [&str; 5] =
     [LOG_DIRECTORY, STORE_DIRECTORY, SNAPSHOT_DIRECTORY, DRAFT_DIRECTORY, IDENTITY_FILE];

@@ -1,5 +1,6 @@
 //! The configuration of the services.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ use crate::timing::RequestReporter;
 pub struct ServiceOptions {
     /// The name of this member in lists of members; `node-ID` if it is empty.
     pub name: String,
+    /// The names under which founders are listed until they have started, by peer address.
+    pub founder_names: BTreeMap<String, String>,
     /// Where clients reach etcd's API at this member. A node that has any upgrades the store as soon as all members
     /// support that; otherwise the first call does.
     pub client_urls: Vec<String>,
@@ -73,6 +76,7 @@ impl Default for ServiceOptions {
     fn default() -> Self {
         Self {
             name: String::new(),
+            founder_names: BTreeMap::new(),
             client_urls: Vec::new(),
             peer_urls: Vec::new(),
             election_timeout: Settings::default().election_timeout_min,

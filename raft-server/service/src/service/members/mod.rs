@@ -101,7 +101,9 @@ impl Members {
             info.is_some_and(|it| it.client_address.is_empty()) && (is_learner || record.is_some());
         let store::Member { mut name, client_urls, mut peer_urls, .. } = record.unwrap_or_default();
         if name.is_empty() && !is_announced_later {
-            name = format!("node-{node}");
+            let known =
+                info.and_then(|it| self.replica.options().founder_names.get(&it.peer_address));
+            name = known.cloned().unwrap_or_else(|| format!("node-{node}"));
         }
         if let Some(info) = info.filter(|it| !have_address(&peer_urls, &it.peer_address)) {
             // The members of a cluster have the same scheme, as a rule.
