@@ -122,3 +122,21 @@ fn each_restore_with_a_force_ends_the_earlier_cluster_and_says_so() {
         members.join(1, 0, false);
     }
 }
+
+/// With the flag left in its unit file, it would end the members that have the later writes.
+#[test]
+fn forced_member_whose_node_is_lost_does_not_force_the_data_of_etcd_again_unasked() {
+    let mut members = Members::new(3);
+    write_member(&members, (0, 3), 77, &database("saved"), &["of etcd"]);
+    members.start(0, "--force-new-cluster");
+    members.put(0, "later");
+    members.kill(0);
+    for name in ["IDENTITY", "log", "store", "snapshots"] {
+        fs::rename(members.path("m0.etcd").join(name), members.path(name)).unwrap();
+    }
+    members.start(0, "--force-new-cluster");
+    assert!(members.refusal(0).contains("the node that has the later writes is missing"));
+    fs::remove_file(members.path("m0.etcd/etcd-promise")).unwrap();
+    members.start(0, "--force-new-cluster");
+    members.assert_value(0, "", "of etcd");
+}

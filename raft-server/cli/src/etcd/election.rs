@@ -75,7 +75,7 @@ pub(super) enum Outcome {
 #[derive(Debug)]
 pub(super) struct Winner {
     statement: Statement,
-    _port: Gathering,
+    _port: Option<Gathering>,
 }
 
 impl Election {
@@ -89,19 +89,16 @@ impl Election {
         self.hold_for(config, TIME_MAX)
     }
 
+    /// Wins without the others, and like any winner only once.
+    pub(super) fn force(mut self, data_dir: &Path) -> Result<Box<Winner>, Failure> {
+        self.resume(data_dir)?;
+        let statement = Statement { choice: Some(self.statement.own), ..self.statement };
+        Ok(Box::new(Winner { statement, _port: None }))
+    }
+
     fn hold_for(mut self, config: &Config, time_max: Duration) -> Result<Outcome, Failure> {
         let failed = |error: io::Error| unusable(&config.data_dir, &error);
-        self.recall(&config.data_dir.join(PROMISE)).map_err(failed)?;
-        if self.statement.has_won {
-            let message = format!(
-                "a cluster has begun with etcd's data in {}, and the node that has the later writes is missing there. \
-                 Put IDENTITY, log, store and snapshots back. If they are lost, run `etcdctl member remove` and \
-                 `etcdctl member add`, and start with an empty data directory. To give up the later writes, stop all \
-                 members, and move those files and {PROMISE} out of all data directories",
-                config.data_dir.display()
-            );
-            return Err(Failure::new(Exit::Config, message));
-        }
+        self.resume(&config.data_dir)?;
         let mut port = Gathering::open(config, &self.addresses, self.statement.encode())?;
         note(format_args!(
             "{} holds data of etcd: waiting for its other members, to find the most up-to-date log",
@@ -134,7 +131,7 @@ impl Election {
             if self.is_won(&others) {
                 let statement = Statement { has_won: true, ..self.statement };
                 port.state(statement.encode());
-                return Ok(Outcome::Won(Box::new(Winner { statement, _port: port })));
+                return Ok(Outcome::Won(Box::new(Winner { statement, _port: Some(port) })));
             }
             if let Some(better) = self.better_choice(&others) {
                 self.statement.choice = Some(better);
@@ -143,6 +140,22 @@ impl Election {
             }
         }
         Ok(Outcome::Undecided(self.obstacle(&heard)))
+    }
+
+    /// Continues with the recorded statement. Refuses a winner that has lost its node.
+    fn resume(&mut self, data_dir: &Path) -> Result<(), Failure> {
+        self.recall(&data_dir.join(PROMISE)).map_err(|error| unusable(data_dir, &error))?;
+        if self.statement.has_won {
+            let message = format!(
+                "a cluster has begun with etcd's data in {}, and the node that has the later writes is missing there. \
+                 Put IDENTITY, log, store and snapshots back. If they are lost, run `etcdctl member remove` and \
+                 `etcdctl member add`, and start with an empty data directory. To give up the later writes, stop all \
+                 members, and move those files and {PROMISE} out of all data directories",
+                data_dir.display()
+            );
+            return Err(Failure::new(Exit::Config, message));
+        }
+        Ok(())
     }
 
     /// A promise or a win is void once etcd has added to the log.

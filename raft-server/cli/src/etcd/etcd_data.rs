@@ -37,7 +37,7 @@ pub(super) struct EtcdData {
 /// How a node begins on the data.
 #[derive(Debug)]
 pub(super) enum Beginning {
-    /// It imports the data. There is a winner if the members have compared their logs.
+    /// It imports the data. There is a winner if the members have compared their logs, or one has forced its own.
     Import(Place, Option<Box<Winner>>),
     /// It joins the cluster that has begun with the data of another member.
     Join(Place),
@@ -123,10 +123,13 @@ impl EtcdData {
         };
         let place = || place_of(&listed, log.cluster_id, log.last);
         let election = election(log, &memberships, initial);
-        if self.is_restored() || election.is_won_alone() || is_forced && log.is_complete() {
-            let place =
-                if is_forced { forced_place(place(), log.cluster_id, initial) } else { place() };
-            return Ok(Beginning::Import(place, None));
+        if is_forced && (self.is_restored() || log.is_complete()) {
+            let winner =
+                (!self.is_restored()).then(|| election.force(&self.data_dir)).transpose()?;
+            return Ok(Beginning::Import(forced_place(place(), log.cluster_id, initial), winner));
+        }
+        if self.is_restored() || election.is_won_alone() {
+            return Ok(Beginning::Import(place(), None));
         }
         if is_forced || election.addresses.is_empty() {
             return Ok(refuse(

@@ -4,7 +4,7 @@
 //! | beginning | first bit | further bits |
 //! | --- | --- | --- |
 //! | with etcd's voters | 0 | 11 of a hash of the members; the term (16) and the index (36) of etcd's last entry |
-//! | `--force-new-cluster` | 1 | 40 of the id that the member's flags give an empty cluster; 23 random ones |
+//! | `--force-new-cluster` | 1 | 40 derived from the id that the member's flags give an empty cluster; 23 random ones |
 
 use raft_core::ClusterId;
 
@@ -34,7 +34,7 @@ pub fn continued(etcd_id: u64, hash: ClusterId, last: (u64, u64)) -> ClusterId {
 #[must_use]
 pub fn forced(etcd_id: u64, of_flags: ClusterId, random: u32) -> ClusterId {
     let random = u128::from(random) & ((1 << RANDOM_BITS) - 1);
-    with_upper_half(etcd_id, (forced_prefix(of_flags) << RANDOM_BITS) | random)
+    with_upper_half(etcd_id, (prefix_after(of_flags) << RANDOM_BITS) | random)
 }
 
 /// The term and the index that [`continued`] has put into an id. A force has given up all entries that it lacked.
@@ -53,11 +53,18 @@ pub(super) fn is_forced_in_place_of(cluster: ClusterId, other: ClusterId) -> boo
     cluster != other
         && cluster.0 & FORCED != 0
         && (seen_by_clients(cluster) == seen_by_clients(other)
-            || forced_prefix(cluster) == forced_prefix(other))
+            || [prefix_after(other), prefix(other)].contains(&prefix(cluster)))
 }
 
-const fn forced_prefix(cluster: ClusterId) -> u128 {
-    (cluster.0 | FORCED) >> (64 + RANDOM_BITS)
+/// The bits before the random ones.
+const fn prefix(cluster: ClusterId) -> u128 {
+    cluster.0 >> (64 + RANDOM_BITS)
+}
+
+/// The prefix of a cluster that is forced with the flags of an empty one. The two differ: the id of an empty cluster is a
+/// hash whose first bit may be set, and a member that has lost its disk must not pass for a forced one.
+const fn prefix_after(empty: ClusterId) -> u128 {
+    prefix(ClusterId(empty.0.wrapping_add(1 << (64 + RANDOM_BITS)) | FORCED))
 }
 
 fn with_upper_half(etcd_id: u64, high: u128) -> ClusterId {
@@ -94,6 +101,9 @@ mod tests {
             (forced(7, OWN, 1), forced(7, OWN, 1), false),
             (forced(8, OTHER, 1), migrated, false),
             (forced(8, OTHER, 1), OWN, false),
+            (forced(8, OTHER, 1), OTHER, true),
+            (forced(8, OWN, 1), forced(7, OWN, 2), true),
+            (OTHER, forced(8, OTHER, 1), false),
             (continued(7, OTHER, (2, 9)), migrated, false),
         ] {
             assert_eq!(is_forced_in_place_of(cluster, earlier), expected, "{cluster}, {earlier}");
