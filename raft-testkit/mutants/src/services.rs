@@ -33,12 +33,13 @@ impl ServerTests {
         Ok(Self(program.context("cargo names no test program")?.into()))
     }
 
-    /// Runs seeds with one mistake until a rule is violated. The CPU time includes the simplification of that run.
+    /// Runs seeds with one mistake until a rule is violated. The CPU time includes one repetition of that run.
     pub(crate) fn search(&self, number: usize, seeds: u64) -> Result<Option<Found>> {
         let before = cpu_seconds_of_children()?;
         let output = Command::new(&self.0)
             .args([TEST, "--exact"])
             .env("CLIENT_SEEDS", seeds.to_string())
+            .env("CLIENT_UNSIMPLIFIED", "1")
             .env("RAFT_MUTANT", number.to_string())
             .output()?;
         let report = String::from_utf8_lossy(&output.stdout);

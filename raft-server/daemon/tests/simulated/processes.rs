@@ -21,6 +21,8 @@ const OUTCOME: &str = "CLIENT_OUTCOME";
 
 /// Set for a run of watches and leases.
 const SERVICES: &str = "CLIENT_SERVICES";
+/// Set if a run that fails is reported with all its faults. To simplify it takes many more runs.
+const UNSIMPLIFIED: &str = "CLIENT_UNSIMPLIFIED";
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -113,6 +115,9 @@ impl Processes {
     /// Describes a run that fails, without the faults that it does not need.
     pub(super) fn explain(&self, case: Case) -> String {
         let first = self.run(&case);
+        if std::env::var_os(UNSIMPLIFIED).is_some() {
+            return describe(&case, first);
+        }
         let all = Case {
             faults: Some(case.faults.unwrap_or_else(|| (0..first.faults).collect())),
             ..case
@@ -123,11 +128,14 @@ impl Processes {
             smaller.faults.as_mut()?.drain(part);
             (self.run(&smaller).rule() == first.rule()).then_some(smaller)
         });
-        let Outcome { violation, events, .. } = self.run(&case);
-        format!(
-            "a run fails: {}\nthe last events:\n{}\nrepeat it with {case}",
-            violation.unwrap_or_default(),
-            events.join("\n"),
-        )
+        describe(&case, self.run(&case))
     }
+}
+
+fn describe(case: &Case, Outcome { violation, events, .. }: Outcome) -> String {
+    format!(
+        "a run fails: {}\nthe last events:\n{}\nrepeat it with {case}",
+        violation.unwrap_or_default(),
+        events.join("\n"),
+    )
 }
