@@ -11,7 +11,7 @@ use crate::types::{LogIndex, NodeId, Term};
 /// Only the loss of data leads to this: a majority without these entries has elected a leader, for example
 /// because members with new disks voted under the incarnations of the old ones. The node serves no reads
 /// until a leader agrees with it. Its data may be the only copy of acknowledged writes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct Contradiction {
     /// The leader.

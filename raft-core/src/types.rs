@@ -208,7 +208,7 @@ impl fmt::Display for LogId {
 
 /// A point in time: nanoseconds since a start that the host chooses. Only differences matter. Must
 /// not decrease; a [`Node`](crate::Node) treats an earlier time as the latest one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {

@@ -272,6 +272,18 @@ impl Transport for QuicTransport {
         unconnected.map(|peer| (peer.node, peer.last_error)).collect()
     }
 
+    fn certificate_expiry(&self) -> Option<u64> {
+        Some(
+            self.shared
+                .config
+                .tls
+                .not_after()
+                .duration_since(std::time::UNIX_EPOCH)
+                .ok()?
+                .as_secs(),
+        )
+    }
+
     fn message_bytes_max(&self) -> Option<u64> {
         Some(u64::from(self.shared.config.frame_bytes_max))
     }

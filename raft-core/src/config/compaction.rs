@@ -6,7 +6,7 @@
 ///
 /// Bytes are those of [`Entry::weight_bytes`](crate::Entry::weight_bytes). Entries that were
 /// recovered at the start count with 512 bytes each, since a store returns no sizes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[non_exhaustive]
 pub struct CompactionPolicy {
     /// Entries that are kept behind the durably applied index, so that a follower that was away

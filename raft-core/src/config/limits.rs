@@ -8,7 +8,7 @@ use crate::wire::ENVELOPE_BYTES_MAX;
 pub(crate) const COMMAND_OVERHEAD_BYTES: u64 = 88;
 
 /// Limits, in entries and in bytes of [`Entry::weight_bytes`](crate::Entry::weight_bytes). All are at least 1.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[non_exhaustive]
 pub struct Limits {
     /// Entries in one append message. Default: 4096.

@@ -11,7 +11,7 @@ use super::limits::Limits;
 
 /// Timing, policies and limits of a node. `Settings::default()` suits a local network.
 /// [`Config::new`](crate::Config::new) checks them.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Settings {
     /// The shortest time without contact with a leader after which a follower campaigns. Each
@@ -82,7 +82,7 @@ pub struct Settings {
 /// the first leader has pinned the incarnations. So if a majority of the stores is lost and bootstrapped
 /// again, those nodes can elect each other and begin a second log, while the node with the data is
 /// refused.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub enum FirstElection {
     /// A majority, as in every later election (Raft §5.2). For hosts whose stores are not bootstrapped
     /// a second time.
@@ -113,7 +113,7 @@ pub struct LeaseSettings {
 }
 
 /// What a follower does with linearizable reads.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub enum FollowerReads {
     /// It refuses them and names the leader.
     Redirect,
@@ -125,7 +125,7 @@ pub enum FollowerReads {
 }
 
 /// What a follower does with proposals.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub enum FollowerProposals {
     /// It refuses them and names the leader.
     Redirect,
@@ -149,7 +149,7 @@ pub enum CommitNotification {
 }
 
 /// What happens when the state machine fails at a command.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub enum ApplyFailurePolicy {
     /// Retry the entry. For commands that are idempotent, or that have no effect when they fail.
     /// The first retry is due at once; each further failure doubles the delay, from 50 ms to at

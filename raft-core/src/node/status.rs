@@ -13,7 +13,7 @@ use crate::state::NodeState;
 use crate::types::{LogId, LogIndex, NodeId, Term, Timestamp};
 
 /// A node's state at one moment.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct Status {
     /// Its id.
     pub node: NodeId,
@@ -82,7 +82,7 @@ pub struct Status {
 }
 
 /// How far one follower is replicated, according to its responses to the leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct ProgressStatus {
     /// How entries are sent to it.
     pub kind: ProgressKind,
@@ -101,7 +101,7 @@ pub struct ProgressStatus {
 }
 
 /// How far a follower is with the snapshot that it needs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct SnapshotProgress {
     /// The last entry of the snapshot that is sent or installed.
     pub last: Option<LogId>,
@@ -110,7 +110,7 @@ pub struct SnapshotProgress {
 }
 
 /// The stage of a follower that needs a snapshot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 pub enum SnapshotStage {
     /// A snapshot is taken, or an earlier transfer to the follower has not ended.
     Waiting,
@@ -123,7 +123,7 @@ pub enum SnapshotStage {
 }
 
 /// How entries are sent to a follower.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 pub enum ProgressKind {
     /// One append at a time, to find where the logs agree.
     Probe,

@@ -62,7 +62,7 @@ pub trait DigestSink: Send + Sync {
 }
 
 /// Why a query failed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[error("{reason}")]
 pub struct QueryError {
     /// The cause, for the caller.

@@ -156,6 +156,11 @@ pub trait Transport: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// When the certificate of this node expires, in seconds since 1970. The default is `None`: it has none.
+    fn certificate_expiry(&self) -> Option<u64> {
+        None
+    }
+
     /// Starts to send the data of a snapshot to the peer `transfer.offer.message.to`, beside the
     /// messages, which it neither delays nor blocks. Never blocks. A transfer to the same peer that
     /// is in progress is cancelled.
@@ -232,6 +237,10 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 
     fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
         T::unconnected_peers(self)
+    }
+
+    fn certificate_expiry(&self) -> Option<u64> {
+        T::certificate_expiry(self)
     }
 
     fn send_snapshot(&self, transfer: SnapshotTransfer) {

@@ -27,6 +27,7 @@ use crate::hosted::{Hosting, StartSchedule};
 use crate::life::{LifeOptions, Surroundings};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
+use crate::managed::view::ManagedView;
 use crate::new_cluster::NewCluster;
 use crate::peers::peer_set::PeerSet;
 use crate::recordings::{Keeper, RecordingOptions};
@@ -42,9 +43,6 @@ const TARGET: &str = "raft_server::node::builder";
 /// How long a proposal or a read may take by default, and how long a shutdown waits for the ports.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(5);
-
-/// The entries between two digests by default.
-const DIGEST_INTERVAL: NonZeroU64 = NonZeroU64::new(10_000).expect("it is not zero");
 
 /// The entry point: [`Node::builder`] describes a node, [`NodeBuilder::start`] starts it, and a
 /// [`NodeHandle`] uses it.
@@ -146,6 +144,7 @@ pub struct NodeBuilder {
     digest_interval: Option<NonZeroU64>,
     kept_at_start: Option<Retention>,
     pub(crate) life: LifeOptions,
+    pub(crate) managed: Option<Arc<ManagedView>>,
     peers: Vec<PeerAddress>,
     queues: QueueLimits,
     recording: Option<RecordingOptions>,
@@ -227,7 +226,8 @@ impl NodeBuilder {
     }
 
     /// Members compare the [digests](StateMachine::state_digest) of their states after each entry whose index is a
-    /// multiple of this. The default is 10,000. Each digest ends a batch of the state machine.
+    /// multiple of this. The default is 10,000, or a multiple of it while a digest takes more than 50 ms. Each digest ends a
+    /// batch of the state machine.
     #[must_use]
     pub const fn digest_interval(mut self, entries: NonZeroU64) -> Self {
         self.digest_interval = Some(entries);
@@ -385,7 +385,7 @@ impl NodeBuilder {
         let span = span_of(config.identity(), &self.host);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
-        let digests = DigestSchedule::new(self.digest_interval.unwrap_or(DIGEST_INTERVAL));
+        let digests = DigestSchedule::new(self.digest_interval, is_simulated);
         let (mut threads, opened) =
             starter.start_threads(log, bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
@@ -420,6 +420,7 @@ impl NodeBuilder {
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
         shared.set_host(&host);
+        shared.managed = self.managed;
         shared.recordings =
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
         let shared = Arc::new(shared);
@@ -440,6 +441,7 @@ impl NodeBuilder {
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
         host.drive(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));
+        handle.follow_agreement();
         Ok(handle)
     }
 }

@@ -4,24 +4,33 @@ use std::any::type_name;
 use std::fmt::Display;
 
 use bytes::Bytes;
+use postcard::Deserializer;
+use postcard::de_flavors::{Flavor, Slice};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// A value that cannot be encoded, or bytes that are not a value of the expected type.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "cannot {operation} {type_name}: {reason}; every node needs the same type, without serde's \
-     `untagged`, `tag`, `flatten` and `skip_serializing_if`"
-)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, serde::Deserialize)]
+#[error("{reason}")]
 pub struct EncodingError {
-    operation: &'static str,
-    type_name: &'static str,
     reason: String,
 }
 
 impl EncodingError {
     fn of<T>(operation: &'static str, reason: impl Display) -> Self {
-        Self { operation, type_name: type_name::<T>(), reason: reason.to_string() }
+        let reason = format!(
+            "cannot {operation} {}: {reason}; every node needs the same type, without serde's \
+             `untagged`, `tag`, `flatten` and `skip_serializing_if`",
+            type_name::<T>()
+        );
+        Self { reason }
+    }
+
+    pub(crate) fn needs_upgrade(version: u32) -> Self {
+        let remedy = "send it again after the cluster is upgraded";
+        Self {
+            reason: format!("version {version} of the state machine lacks this request: {remedy}"),
+        }
     }
 }
 
@@ -45,4 +54,46 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
         Ok(_) => Err(EncodingError::of::<T>("decode", "further bytes follow")),
         Err(error) => Err(EncodingError::of::<T>("decode", error)),
     }
+}
+
+/// As [`decode`], for bytes of a client: a recursive type cannot be nested so deeply that the stack overflows.
+///
+/// # Errors
+/// Also when decoding takes more than 256 KiB of the stack.
+pub fn decode_untrusted<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
+    let mut input = Deserializer::from_flavor(Shallow(Slice::new(bytes), stack_position()));
+    match T::deserialize(&mut input).and_then(|value| Ok((value, input.finalize()?))) {
+        Ok((value, [])) => Ok(value),
+        Err(postcard::Error::NotYetImplemented) => {
+            Err(EncodingError::of::<T>("decode", "it is nested too deeply"))
+        }
+        Ok(_) => Err(EncodingError::of::<T>("decode", "further bytes follow")),
+        Err(error) => Err(EncodingError::of::<T>("decode", error)),
+    }
+}
+
+/// Bytes, and the position of the stack at which their decoding began. Each level of a recursive type pops a byte.
+struct Shallow<'a>(Slice<'a>, usize);
+
+impl<'a> Flavor<'a> for Shallow<'a> {
+    type Remainder = &'a [u8];
+    type Source = &'a [u8];
+
+    fn pop(&mut self) -> postcard::Result<u8> {
+        let is_shallow = stack_position().abs_diff(self.1) <= 256 << 10;
+        if is_shallow { self.0.pop() } else { Err(postcard::Error::NotYetImplemented) }
+    }
+
+    fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
+        self.0.try_take_n(count)
+    }
+
+    fn finalize(self) -> postcard::Result<&'a [u8]> {
+        self.0.finalize()
+    }
+}
+
+fn stack_position() -> usize {
+    let local = 0_u8;
+    (&raw const local).addr()
 }

@@ -7,6 +7,7 @@ use raft_core::{
     ConfigError, Contradiction, HaltReason, LogId, LogIndex, MembershipRefusal, NodeId,
     RecoveryError, Refusal, Term, TransferFailure,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::encoding::EncodingError;
 use crate::snapshot_error::RestoreError;
@@ -15,7 +16,7 @@ use crate::snapshot_error::RestoreError;
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a proposal returned no output, and what is known about its command.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ProposeError {
     /// The command will not take effect. A retry is safe; the refusal names the node and whether
@@ -69,8 +70,32 @@ pub enum ProposeError {
     },
 }
 
+/// Why a request to a [`Managed`](crate::typed::Managed) state machine has no result.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum CommandError {
+    /// The error of the node, which states whether the command may have taken effect.
+    #[error(transparent)]
+    Node(#[from] ProposeError),
+    /// The command was not proposed.
+    #[error(transparent)]
+    Undecodable(#[from] EncodingError),
+    /// This attempt had no effect. Whether an earlier attempt had one is not known.
+    #[error("the session is unknown, was evicted, or has executed a later command")]
+    SessionEnded,
+    /// An earlier attempt was executed. Another member may have its output.
+    #[error("the command was executed, but this node has not kept its output")]
+    OutputNotKept,
+    /// Nothing was proposed.
+    #[error("sessions and upgrades need a `Managed` state machine at every member")]
+    NotManaged,
+    /// The cluster keeps its version.
+    #[error("a member is down or lacks version {0} of the state machine: upgrade it or remove it")]
+    NotUpgraded(u32),
+}
+
 /// Why a read returned no result. A retry is always safe.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ReadError {
     /// This node cannot serve the read now; the refusal states what to do.
@@ -106,7 +131,7 @@ pub enum ReadError {
 }
 
 /// Why the leadership was not transferred. A retry is safe.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TransferError {
     /// The transfer did not begin: this node does not lead, or the target cannot take over.
@@ -124,7 +149,7 @@ pub enum TransferError {
 }
 
 /// Why a wait for a leader, or for an entry, ended without it.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum WaitError {
     /// The time is over.
@@ -147,7 +172,7 @@ pub enum WaitError {
 }
 
 /// Why a stream of commands returns no further one.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StreamError {
     /// The log of this node lacks the next entry: the stream was opened too late, has exceeded its budget, or the
@@ -176,7 +201,7 @@ pub enum StreamError {
 }
 
 /// Why the outcome of a change of the membership is not success.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ChangeMembershipError {
     /// The membership is not changed by this request; the refusal states what to do.
@@ -206,7 +231,7 @@ impl From<Refusal> for ChangeMembershipError {
 }
 
 /// The voters that a change would leave, of which no quorum responds.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[error(
     "{} the cluster would stop: it needs {} of the other {voters} voters, and node {checked_by} gets no response from {}; \
      repair or remove that first",
@@ -417,4 +442,11 @@ fn refusal_of_change(refusal: &Refusal) -> String {
 
 fn named(nodes: &[NodeId]) -> String {
     nodes.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(" and ")
+}
+
+/// As its text.
+impl Serialize for StopReason {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
 }

@@ -88,6 +88,7 @@ mod inbox;
 mod life;
 mod log_task;
 mod mailbox;
+mod managed;
 #[cfg(feature = "metrics")]
 pub mod metrics;
 mod new_cluster;
@@ -122,8 +123,8 @@ pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
-    BoxError, ChangeMembershipError, ProposeError, QuorumAtRisk, ReadError, StartError, StopReason,
-    StreamError, TransferError, WaitError,
+    BoxError, ChangeMembershipError, CommandError, ProposeError, QuorumAtRisk, ReadError,
+    StartError, StopReason, StreamError, TransferError, WaitError,
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use history::{

@@ -25,6 +25,7 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::apply_waiters::ApplyWaiters;
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::service_messages::ServiceMessages;
+use crate::managed::view::ManagedView;
 use crate::observation::counters::Counters;
 use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryJournal;
@@ -44,6 +45,7 @@ use crate::snapshots::Snapshots;
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) is_simulated: bool,
+    pub(crate) managed: Option<Arc<ManagedView>>,
     /// `None` in a node that does not record.
     pub(crate) recordings: Option<Arc<Keeper>>,
     pub(crate) mailbox: Arc<Mailbox>,
@@ -125,6 +127,7 @@ impl Shared {
         Self {
             identity,
             is_simulated: false,
+            managed: None,
             recordings: None,
             mailbox,
             counters,

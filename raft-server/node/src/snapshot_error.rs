@@ -4,7 +4,7 @@ use raft_core::ReadableBytes;
 use raft_core::ports::{SnapshotError, StorageFailure};
 
 /// Why a state could not be captured, or the log not be compacted. A retry is safe.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, serde::Serialize)]
 #[non_exhaustive]
 pub enum SnapshotRequestError {
     /// The node has no snapshot store: its log is not compacted.

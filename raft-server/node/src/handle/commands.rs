@@ -70,10 +70,14 @@ impl CommandStream {
             }
             // A read that a compaction has overtaken returns nothing. The driver refuses the next one.
             for entry in self.read().await? {
-                self.read_to = entry.index();
                 if let Payload::Command(command) = entry.payload {
-                    self.commands.push_back((entry.id, command));
+                    let executed = match &self.shared.managed {
+                        Some(view) => view.executed(entry.id.index, &command)?,
+                        None => Some(command),
+                    };
+                    self.commands.extend(executed.map(|command| (entry.id, command)));
                 }
+                self.read_to = entry.id.index;
             }
         }
     }

@@ -7,6 +7,7 @@ use raft_core::{Finding, LeaderFinding, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
+use crate::managed::view::ViewState;
 use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
@@ -33,6 +34,11 @@ impl NodeHandle {
         }
         host.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
         host.extend(self.exclusion().map(HostFinding::Excluded));
+        if let Some(view) = &shared.managed {
+            let ViewState { version, waits_for_command: needs_command, .. } = *view.state();
+            let pending = HostFinding::UpgradePending { version, needs_command };
+            host.extend((version < view.version_max).then_some(pending));
+        }
         let history = self.history_now();
         host.extend(
             history

@@ -6,6 +6,7 @@ mod fencing;
 mod handover;
 mod history;
 mod insight;
+mod managed;
 mod members;
 mod node_handle;
 mod recordings;

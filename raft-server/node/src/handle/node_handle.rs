@@ -204,16 +204,31 @@ impl NodeHandle {
         let counters = &shared.counters;
         let [pending, pending_proposals] = [&counters.pending, &counters.pending_proposals]
             .map(|count| usize::try_from(count.get()).unwrap_or(usize::MAX));
+        let mut values = counters.values();
+        if let Some(transport) = shared.service_messages.transport() {
+            let (voters, unconnected) =
+                (&status.raft.membership.voters, transport.unconnected_peers());
+            let connected =
+                voters.iter().filter(|voter| unconnected.iter().all(|it| it.0 != **voter));
+            values.voters_connected = connected.count() as u64;
+            values.certificate_expiry = transport.certificate_expiry();
+        }
         NodeStatus {
             raft: status.raft,
             raft_age: status.at.elapsed(),
             queues: QueueDepths { inbox, proposals, reads, pending, pending_proposals },
-            counters: shared.counters.values(),
+            counters: values,
             refused_by: shared.refused_by(),
             snapshots: shared.list_snapshots(),
             transfers: shared.snapshots().map(|own| own.transfers()).unwrap_or_default(),
             stopped: shared.stopped.get(),
         }
+    }
+
+    /// Returns a handle for as long as another one exists.
+    pub(super) fn downgrade(&self) -> impl Fn() -> Option<Self> + Send + use<> {
+        let inner = Arc::downgrade(&self.inner);
+        move || Some(Self { inner: inner.upgrade()? })
     }
 
     /// The leader, as this node knows it. Cheap: no request to the driver.

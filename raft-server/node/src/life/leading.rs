@@ -9,6 +9,7 @@ use super::introduction::hash;
 use super::own::{Own, has_no_commands};
 use crate::history::origin;
 use crate::history::record::{Agreement, History, Recorded};
+use crate::managed::view::{AGREEMENT, ManagedView};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::life";
@@ -46,6 +47,7 @@ pub(super) struct View<'a> {
     pub(super) now: Timestamp,
     /// Whether equal inputs must give equal identities.
     pub(super) is_simulated: bool,
+    pub(super) managed: Option<&'a ManagedView>,
 }
 
 impl Leading {
@@ -173,9 +175,11 @@ impl<'a> View<'a> {
                 supports.iter().find(|it| it.0 == *name).map(|it| it.1)
             };
             (Some(*own) > agreed).then_some(())?;
+            let managed = self.managed.filter(|_| name == AGREEMENT);
+            let own = managed.map_or(*own, |view| view.version_wanted().into());
             let counted =
                 self.members().filter(|&(_, peer)| !is_founding || self.is_accepted(peer));
-            let common = counted.map(stated).fold(Some(*own), Ord::min);
+            let common = counted.map(stated).fold(Some(own), Ord::min);
             common.filter(|_| common > agreed).map(|version| (name.as_str(), version))
         })
     }

@@ -138,8 +138,8 @@ impl Life {
         if self.has_history && self.own.description.is_unused {
             self.weigh_refusals(around);
         }
-        let view =
-            View { core, own: &self.own, gate: &self.gate, now, is_simulated: shared.is_simulated };
+        let (is_simulated, managed) = (shared.is_simulated, shared.managed.as_deref());
+        let view = View { core, own: &self.own, gate: &self.gate, now, is_simulated, managed };
         match self.leading.as_mut()?.next_duty(view)? {
             Duty::Propose(change) => return Some(change),
             Duty::Ask(members) => self.ask_each(members, core.election_timeout_min() / 2, around),

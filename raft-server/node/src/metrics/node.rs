@@ -20,6 +20,19 @@ impl Page<'_, '_> {
         counters(self, status)?;
         snapshots(self, status)
     }
+
+    /// Writes what the transport reports: the connected voters, and the expiry of the certificate.
+    ///
+    /// # Errors
+    /// When the text cannot be written.
+    pub fn transport(&mut self, status: &NodeStatus) -> fmt::Result {
+        if let Some(expiry) = status.counters.certificate_expiry {
+            let help = "Unix time at which this node's certificate expires";
+            self.gauge("raft_tls_certificate_expiry_timestamp_seconds", help, expiry)?;
+        }
+        let help = "Voters that this node is connected to, including itself if it is a voter";
+        self.gauge("raft_voters_connected", help, status.counters.voters_connected)
+    }
 }
 
 /// Metrics with etcd's names.

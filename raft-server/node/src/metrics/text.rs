@@ -17,7 +17,8 @@ pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; cha
 #[must_use]
 pub fn text(status: &NodeStatus) -> String {
     let status = status.clone();
-    text_of(move |page| page.node(&status)).expect("a string accepts every write")
+    text_of(move |page| page.node(&status).and_then(|()| page.transport(&status)))
+        .expect("a string accepts every write")
 }
 
 /// A page with what `write` writes: [`Page::node`], and metrics of your own.

@@ -7,7 +7,7 @@ use super::count::Count;
 use super::histogram::{DurationHistogram, DurationRecorder, LongDurations};
 
 /// Counts since the start of the node; they never fall.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize)]
 #[non_exhaustive]
 pub struct NodeCounters {
     /// Proposals that the driver took from its queue, whatever their outcome.
@@ -81,6 +81,10 @@ pub struct NodeCounters {
     pub storage_stalls: u64,
     /// How often this node, as the leader, ran so late that its heartbeats were overdue by more than their interval.
     pub late_heartbeats: u64,
+    /// The voters that the transport does not report as unconnected now, with this node.
+    pub voters_connected: u64,
+    /// As [`Transport::certificate_expiry`](raft_core::ports::Transport::certificate_expiry).
+    pub certificate_expiry: Option<u64>,
 }
 
 /// A write of the log.
@@ -190,6 +194,7 @@ impl Counters {
             snapshots_sent: self.snapshots_sent.get(),
             snapshots_received: self.snapshots_received.get(),
             snapshots_restored: self.snapshots_restored.get(),
+            ..NodeCounters::default()
         }
     }
 }

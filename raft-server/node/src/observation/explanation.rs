@@ -96,6 +96,13 @@ pub enum HostFinding {
     ElectionQueued,
     /// The node leaves the leadership to healthier voters.
     Unhealthy(Health),
+    /// The program contains a later version of its state machine than the cluster runs.
+    UpgradePending {
+        /// The version that runs.
+        version: u32,
+        /// Whether the switch also needs a command.
+        needs_command: bool,
+    },
 }
 
 /// A snapshot that its receiver has refused. Displayed in words.
@@ -142,6 +149,7 @@ impl HostFinding {
             Self::PeerUnconnected { .. } => "peers",
             Self::Diverged(_) | Self::ReplacedState(_) => "state",
             Self::Conflict { .. } => "history",
+            Self::UpgradePending { .. } => "upgrade",
         }
     }
 }
@@ -152,6 +160,13 @@ impl fmt::Display for HostFinding {
             Self::Stopped { reason } => write!(f, "the node has stopped: {reason}"),
             Self::DriverSilent { age } => {
                 write!(f, "the driver does not respond; this state is {} ms old", age.as_millis())
+            }
+            Self::UpgradePending { version, needs_command } => {
+                let command = if *needs_command { ", and `upgrade` is requested" } else { "" };
+                write!(
+                    f,
+                    "version {version} runs until every member is up with the next one{command}"
+                )
             }
             Self::Asleep => f.write_str("the group sleeps: the next request or message wakes it"),
             Self::ElectionQueued => f.write_str("its election waits for those of other groups"),

@@ -30,7 +30,7 @@ pub const LONG_DURATION_BUCKETS: [Duration; 5] = [
 pub type LongDurations = [u64; LONG_DURATION_BUCKETS.len() + 1];
 
 /// How often an operation took how long.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize)]
 pub struct DurationHistogram {
     /// The number of durations at most as long as each bound of [`DURATION_BUCKETS`] and longer
     /// than the bound before. The last one counts durations longer than every bound.

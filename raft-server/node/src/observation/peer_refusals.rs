@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::published::Published;
 
 /// Why a peer refuses this node.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct RefusedBy {
     /// The kind of the refusal.
     pub refusal: PeerRefusal,

@@ -12,7 +12,7 @@ use super::transfers::TransferProgress;
 use crate::error::StopReason;
 
 /// The leader, as one node knows it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct Leadership {
     /// The node's term.
     pub term: Term,
@@ -23,7 +23,7 @@ pub struct Leadership {
 }
 
 /// The configuration in force, as one node knows it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
 pub struct MembershipInForce {
     /// Its version: the index of its entry.
     pub version: LogIndex,
@@ -34,7 +34,7 @@ pub struct MembershipInForce {
 }
 
 /// A node's state at one moment.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize)]
 pub struct NodeStatus {
     /// The state of the core, as the driver last published it.
     pub raft: raft_core::Status,
@@ -56,7 +56,7 @@ pub struct NodeStatus {
 }
 
 /// The lengths of a node's queues.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, serde::Serialize)]
 #[non_exhaustive]
 pub struct QueueDepths {
     /// Messages from peers that wait for the driver.

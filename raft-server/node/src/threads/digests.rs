@@ -12,19 +12,28 @@ use crate::mailbox::arrivals::DeferredDigest;
 /// The index of the initial state. Its entry carries no command.
 const INITIAL: LogIndex = LogId::FIRST_STATE.index;
 
+/// The entries between two digests by default.
+const DIGEST_INTERVAL: NonZeroU64 = NonZeroU64::new(10_000).expect("it is not zero");
+
+/// The time for a digest that each default interval permits.
+const TIME_PER_INTERVAL_MS: u128 = 50;
+
 /// The digests of one state machine: of its initial state, after each entry whose index is a multiple of the
 /// interval, and after each change of the membership, so that a new member is compared at once.
 #[derive(Debug)]
 pub(crate) struct DigestSchedule {
     /// `None` once the state machine has returned no digest.
     interval: Option<NonZeroU64>,
+    /// Whether the interval follows the time that a digest takes.
+    adapts: bool,
     /// The last change of the membership that was applied.
     pub(crate) membership: LogIndex,
 }
 
 impl DigestSchedule {
-    pub(crate) const fn new(interval: NonZeroU64) -> Self {
-        Self { interval: Some(interval), membership: LogIndex::ZERO }
+    pub(crate) fn new(chosen: Option<NonZeroU64>, is_simulated: bool) -> Self {
+        let adapts = chosen.is_none() && !is_simulated;
+        Self { interval: chosen.or(Some(DIGEST_INTERVAL)), adapts, membership: LogIndex::ZERO }
     }
 
     /// Whether the state is to be flushed after this entry, for [`take`](Self::take). The initial state needs no
@@ -46,7 +55,14 @@ impl DigestSchedule {
         if !self.is_due(index) {
             return Ok(None);
         }
+        let began = std::time::Instant::now();
         let digest = machine.state_digest()?;
+        if self.adapts {
+            // With powers of two, members of different speeds still have indexes in common.
+            let factor =
+                began.elapsed().as_millis().div_ceil(TIME_PER_INTERVAL_MS).next_power_of_two();
+            self.interval = NonZeroU64::new(DIGEST_INTERVAL.get() << factor.ilog2().min(10));
+        }
         self.interval = self.interval.filter(|_| digest.is_some());
         Ok(digest)
     }

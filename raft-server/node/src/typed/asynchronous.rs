@@ -64,6 +64,21 @@ pub trait AsyncDiskMachine: RequestTypes + Send + 'static {
     fn staged_bytes(&self) -> u64 {
         0
     }
+
+    /// As [`DiskMachine::stored_version`].
+    fn stored_version(&self) -> u32 {
+        Self::STATE_VERSION
+    }
+
+    /// As [`DiskMachine::upgrade`].
+    fn upgrade(&mut self, _id: LogId) -> impl Future<Output = Result<(), BoxError>> {
+        async { Ok(()) }
+    }
+
+    /// As [`DiskMachine::introduced_in`].
+    fn introduced_in(_command: &Self::Command) -> u32 {
+        0
+    }
 }
 
 /// Makes a [`DiskMachine`] of an [`AsyncDiskMachine`]: `OnDisk::new(Blocking::new(machine, Handle::current()))`.
@@ -126,6 +141,18 @@ impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
 
     fn staged_bytes(&self) -> u64 {
         self.machine.staged_bytes()
+    }
+
+    fn stored_version(&self) -> u32 {
+        self.machine.stored_version()
+    }
+
+    fn upgrade(&mut self, id: LogId) -> Result<(), BoxError> {
+        wait(&self.runtime, async { self.machine.upgrade(id).await })
+    }
+
+    fn introduced_in(command: &M::Command) -> u32 {
+        M::introduced_in(command)
     }
 }
 

@@ -74,4 +74,24 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
     fn staged_bytes(&self) -> u64 {
         0
     }
+
+    /// The version that is stored with the data, in a program that contains several. The machine executes, answers and
+    /// captures as that version. A new store has the earliest one, and a restore sets that of the captured state.
+    fn stored_version(&self) -> u32 {
+        Self::STATE_VERSION
+    }
+
+    /// Migrates the data to the next version, and stores that version. A [`Managed`](super::Managed) machine gets this call at the same
+    /// entry on every member. The rules of [`execute`](Self::execute) apply.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn upgrade(&mut self, _id: LogId) -> Result<(), BoxError> {
+        Ok(())
+    }
+
+    /// The first version that has this command. It is refused until the cluster runs that version.
+    fn introduced_in(_command: &Self::Command) -> u32 {
+        0
+    }
 }

@@ -26,7 +26,7 @@ pub struct TypedHandle<M> {
 }
 
 /// Why a typed request returned no result.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum TypedError<E> {
     /// The error of the node, which states whether a command may have taken effect.
     #[error(transparent)]
@@ -130,7 +130,7 @@ impl<M: RequestTypes> TypedHandle<M> {
         commands: &[M::Command],
     ) -> Vec<Result<M::Output, TypedError<ProposeError>>> {
         let all = |error: TypedError<_>| commands.iter().map(|_| Err(error.clone())).collect();
-        let encoded: Vec<Bytes> = match commands.iter().map(Self::encode_command).collect() {
+        let encoded: Vec<Bytes> = match commands.iter().map(|it| self.entry(it)).collect() {
             Ok(encoded) => encoded,
             Err(error) => return all(TypedError::Request(error)),
         };
@@ -143,7 +143,8 @@ impl<M: RequestTypes> TypedHandle<M> {
             }
         }
         let left = self.time_max.saturating_sub(began.elapsed());
-        self.node.propose_all_for(encoded, Some(left)).await.into_iter().map(Self::output).collect()
+        let outcomes = self.node.propose_all_for(encoded.clone(), Some(left)).await;
+        encoded.iter().zip(outcomes).map(|(entry, outcome)| self.output(entry, outcome)).collect()
     }
 
     /// Answers a query linearizably.
@@ -164,12 +165,24 @@ impl<M: RequestTypes> TypedHandle<M> {
         consistency: Consistency,
     ) -> Result<M::Answer, TypedError<ReadError>> {
         let query = encode(query).map_err(TypedError::Request)?;
+        let answer = self.read_encoded(query, consistency).await;
+        decode(&answer.map_err(TypedError::Node)?).map_err(TypedError::Response)
+    }
+
+    /// As [`read_with`](Self::read_with), with the query and the answer [encoded](encode).
+    ///
+    /// # Errors
+    /// Those of [`NodeHandle::read_within`].
+    pub async fn read_encoded(
+        &self,
+        query: Bytes,
+        consistency: Consistency,
+    ) -> Result<Bytes, ReadError> {
         let (node, time_max) = (&self.node, self.time_max);
-        let answer = match &self.readers {
+        match &self.readers {
             Some(readers) => readers.read(node, query, consistency, time_max).await,
             None => node.read_within(query, consistency, time_max).await.map(|read| read.output),
-        };
-        decode(&answer.map_err(TypedError::Node)?).map_err(TypedError::Response)
+        }
     }
 
     async fn propose_for(
@@ -177,21 +190,42 @@ impl<M: RequestTypes> TypedHandle<M> {
         term: Option<Term>,
         command: &M::Command,
     ) -> Result<(LogIndex, M::Output), TypedError<ProposeError>> {
-        let command = Self::encode_command(command).map_err(TypedError::Request)?;
-        let applied = self.node.propose_entry_within(command, term, self.time_max).await;
-        let applied = applied.map_err(TypedError::Node)?;
-        Ok((applied.index, Self::output(Ok(applied.output))?))
+        let began = Instant::now();
+        if self.node.machine_versions().is_some_and(|(now, latest)| now < latest)
+            && self.entry(command).is_err()
+        {
+            self.node.catch_up().await.map_err(TypedError::Node)?;
+        }
+        loop {
+            let entry = self.entry(command).map_err(TypedError::Request)?;
+            let left = self.time_max.saturating_sub(began.elapsed());
+            let applied = self.node.propose_entry_within(entry.clone(), term, left).await;
+            let applied = applied.map_err(TypedError::Node)?;
+            match self.output(&entry, Ok(applied.output)) {
+                // The cluster has switched to another version meanwhile.
+                Err(TypedError::Node(_)) => {}
+                output => return Ok((applied.index, output?)),
+            }
+        }
     }
 
     /// A command in the log that cannot be decoded would stop every node.
-    fn encode_command(command: &M::Command) -> Result<Bytes, EncodingError> {
+    fn entry(&self, command: &M::Command) -> Result<Bytes, EncodingError> {
         let encoded = encode(command)?;
-        decode::<M::Command>(&encoded)?;
-        Ok(encoded)
+        match &self.node.shared().managed {
+            Some(view) => view.entry(None, &encoded),
+            None => decode::<M::Command>(&encoded).map(|_| encoded),
+        }
     }
 
-    fn output(outcome: Result<Bytes, ProposeError>) -> Result<M::Output, TypedError<ProposeError>> {
-        decode(&outcome.map_err(TypedError::Node)?).map_err(TypedError::Response)
+    fn output(
+        &self,
+        entry: &[u8],
+        outcome: Result<Bytes, ProposeError>,
+    ) -> Result<M::Output, TypedError<ProposeError>> {
+        let output = self.node.output_of(entry, outcome.map_err(TypedError::Node)?);
+        decode(&output.map_err(|_| TypedError::Node(Refusal::NotReady.into()))?)
+            .map_err(TypedError::Response)
     }
 }
 

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex, Prng};
+use raft_core::{LogId, LogIndex};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::digest::{of_unordered_bytes, of_value};
 use super::machine::TypedMachine;
 use super::state_version::readable;
 use crate::encoding::{decode, encode};
@@ -45,19 +46,19 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
     }
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        Ok(self.0.state_digest())
+        let of_value =
+            || Some(StateDigest { version: !M::STATE_VERSION, value: of_value(&self.0)? });
+        Ok(self.0.state_digest().or_else(of_value))
     }
 
     /// Without a digest of the machine, one of the encoded state that ignores the order of its bytes: a hash map
     /// has another order at each node.
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         let of_bytes = || {
-            let hashes =
-                encode(&self.0).ok()?.into_iter().map(|byte| Prng::new(byte.into()).next_u64());
             // The versions of a machine's own digests count up from zero.
             Some(StateDigest {
                 version: !M::STATE_VERSION,
-                value: hashes.fold(0, u64::wrapping_add),
+                value: of_unordered_bytes(&encode(&self.0).ok()?),
             })
         };
         Ok(self.0.state_digest().or_else(of_bytes))
@@ -71,7 +72,7 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
     }
 
     fn state_check(&self) -> Option<StateCheck> {
-        Some(Arc::new(|_, beginning| split_version::<M>(beginning).map(drop)))
+        Some(version_check::<M>())
     }
 
     fn restore(
@@ -84,7 +85,13 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
     }
 }
 
-fn state_in<M: TypedMachine + DeserializeOwned>(captured: &[u8]) -> Result<M, StorageFailure> {
+pub(super) fn version_check<M: TypedMachine>() -> StateCheck {
+    Arc::new(|_, beginning| split_version::<M>(beginning).map(drop))
+}
+
+pub(super) fn state_in<M: TypedMachine + DeserializeOwned>(
+    captured: &[u8],
+) -> Result<M, StorageFailure> {
     let (version, state) = split_version::<M>(captured)?;
     if version == M::STATE_VERSION {
         return decode(state).map_err(StorageFailure::of);
@@ -97,7 +104,9 @@ fn state_in<M: TypedMachine + DeserializeOwned>(captured: &[u8]) -> Result<M, St
 }
 
 /// The version of a captured state, unless a later program has written it, and the bytes after it.
-fn split_version<M: TypedMachine>(captured: &[u8]) -> Result<(u32, &[u8]), StorageFailure> {
+pub(super) fn split_version<M: TypedMachine>(
+    captured: &[u8],
+) -> Result<(u32, &[u8]), StorageFailure> {
     let (version, state) = postcard::take_from_bytes(captured)
         .map_err(|error| StorageFailure::of(error.to_string()))?;
     Ok((readable(version, M::STATE_VERSION)?, state))

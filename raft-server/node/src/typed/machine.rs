@@ -33,8 +33,9 @@ pub trait TypedMachine: Sized + Send + 'static {
     fn answer(&self, query: Self::Query) -> Self::Answer;
 
     /// A digest of the state, which members compare
-    /// ([`StateMachine::state_digest`](raft_core::ports::StateMachine::state_digest)). The default is none. A type that implements
-    /// `StateMachine` itself returns this one there.
+    /// ([`StateMachine::state_digest`](raft_core::ports::StateMachine::state_digest)). With `None`, the default,
+    /// [`InMemory`](super::InMemory) hashes all that serde serializes, and ignores the order within maps and sets. Implement it for a
+    /// state that is too large for that, or that serializes a hash map as a `Vec`.
     fn state_digest(&self) -> Option<StateDigest> {
         None
     }

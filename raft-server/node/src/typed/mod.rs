@@ -6,21 +6,22 @@
 //! | in a storage engine | [`RequestTypes`] and [`DiskMachine`] | [`OnDisk`] |
 //! | in an engine with an asynchronous API | [`RequestTypes`] and [`AsyncDiskMachine`] | [`OnDisk`] of [`Blocking`] |
 //!
-//! A [`TypedHandle`] makes the requests to all of them.
+//! A [`TypedHandle`] makes the requests to all of them. [`Managed`] adds exactly-once commands and rolling upgrades.
 //!
 //! # Changing the types
 //!
 //! Commands stay in the log, and postcard writes no names. Append variants to enums; never reorder or remove
-//! them, or change their fields. Propose a new variant once every node runs the program that has it: a node
-//! that cannot decode a command stops, and continues when it is started with that program. For the state see
-//! [`TypedMachine::STATE_VERSION`].
+//! them, or change their fields. A node that cannot decode a command stops, and continues with a program that has it. So
+//! introduce a new variant, field or behaviour with [`Upgrade`] or [`DiskMachine::upgrade`]: the cluster then switches at one entry.
 
 mod asynchronous;
 mod capture;
+mod digest;
 mod disk_machine;
 mod handle;
 mod in_memory;
 mod machine;
+mod managed;
 mod on_disk;
 mod readers;
 mod requests;
@@ -28,6 +29,7 @@ mod scratch;
 mod state_stream;
 mod state_version;
 mod stream;
+mod versioned;
 
 pub use asynchronous::{AsyncDiskMachine, Blocking};
 pub use capture::{Capture, IncomingState};
@@ -35,10 +37,13 @@ pub use disk_machine::DiskMachine;
 pub use handle::{TypedError, TypedHandle};
 pub use in_memory::InMemory;
 pub use machine::TypedMachine;
+pub use managed::Managed;
 pub use on_disk::OnDisk;
 pub use requests::RequestTypes;
 pub use scratch::{Scratch, ScratchPath};
 pub use state_stream::{StateReader, StateWriter};
 pub use stream::TypedStream;
+pub use versioned::{Upgrade, Versioned};
 
-pub use crate::encoding::{EncodingError, decode, encode};
+pub use crate::encoding::{EncodingError, decode, decode_untrusted, encode};
+pub use crate::managed::envelope::CommandId;

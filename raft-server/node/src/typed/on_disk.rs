@@ -11,6 +11,8 @@ use raft_core::{LogId, LogIndex};
 use super::capture::{IncomingState, check_version};
 use super::disk_machine::DiskMachine;
 use super::requests::{answer_encoded, execute_encoded};
+use super::versioned::Versioned;
+use crate::encoding::{EncodingError, decode};
 
 /// What is applied between two syncs by default. No node requests a snapshot for less.
 const UNSYNCED_ENTRIES_MAX: u64 = 1_000;
@@ -124,7 +126,7 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
         if self.durable < self.applied {
             self.commit(self.applied, true)?;
         }
-        Ok(self.machine.capture()?.into_source(M::STATE_VERSION))
+        Ok(self.machine.capture()?.into_source(self.machine.stored_version()))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -138,5 +140,24 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
     ) -> Result<(), StorageFailure> {
         self.machine.restore(applied.index, IncomingState::new(source, M::STATE_VERSION))?;
         self.commit(applied.index, true)
+    }
+}
+
+impl<M: DiskMachine> Versioned for OnDisk<M> {
+    type Requests = M;
+    const VERSION_MAX: u32 = M::STATE_VERSION;
+    const IS_ON_DISK: bool = true;
+
+    fn version(&self) -> u32 {
+        self.machine.stored_version()
+    }
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        let is_known = M::introduced_in(&decode(command)?) <= version;
+        is_known.then_some(()).ok_or_else(|| EncodingError::needs_upgrade(version))
+    }
+
+    fn upgrade(&mut self, id: LogId) -> Result<(), ApplyError> {
+        Ok(self.machine.upgrade(id)?)
     }
 }

@@ -1,11 +1,14 @@
 //! The types of requests, and their way from and to bytes.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::encoding::{EncodingError, decode, encode};
+use crate::panic_message::panic_message;
 
 /// The requests that a state machine takes, and their results: what a [`TypedHandle`](super::TypedHandle)
 /// needs to know. Every [`TypedMachine`](super::TypedMachine) has this trait.
@@ -35,5 +38,11 @@ pub(super) fn answer_encoded<Q: DeserializeOwned, A: Serialize>(
     answer: impl FnOnce(Q) -> Result<A, QueryError>,
 ) -> Result<Bytes, QueryError> {
     let failed = |error: EncodingError| QueryError { reason: error.to_string() };
-    encode(&answer(decode(query).map_err(failed)?)?).map_err(failed)
+    // A query changes nothing, so the state is intact. A client that repeats it would stop node after node.
+    catch_unwind(AssertUnwindSafe(|| {
+        encode(&answer(decode(query).map_err(failed)?)?).map_err(failed)
+    }))
+    .unwrap_or_else(|panic| {
+        Err(QueryError { reason: format!("it panicked: {}", panic_message(&*panic)) })
+    })
 }

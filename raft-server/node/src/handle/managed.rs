@@ -1,0 +1,180 @@
+//! The sessions and the upgrades of a node with a [`Managed`](crate::typed::Managed) state machine.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::{LogId, Refusal, RoleKind};
+use tokio::time::{sleep, timeout};
+
+use super::node_handle::NodeHandle;
+use crate::consistency::Consistency;
+use crate::error::{CommandError, ProposeError};
+use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome};
+use crate::managed::view::{AGREEMENT, ManagedView};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::managed";
+
+/// Between two looks at a switch that is due.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// How long a node catches up before it refuses a request for its own version.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A call of [`NodeHandle::upgrade`], until it is dropped.
+struct Upgrading<'a>(&'a ManagedView);
+
+/// A managed state machine. Each request is made once.
+impl NodeHandle {
+    /// The version that the state machine runs at this node, and the latest one that this program contains.
+    #[must_use]
+    pub fn machine_versions(&self) -> Option<(u32, u32)> {
+        self.shared().managed.as_ref().map(|view| (view.state().version, view.version_max))
+    }
+
+    /// Opens a session for a caller whom the program has authenticated. Safe to repeat: an unused session is evicted in time.
+    ///
+    /// # Errors
+    /// Those of [`propose`](Self::propose), and [`CommandError::NotManaged`].
+    pub async fn open_session(&self, owner: &str) -> Result<u64, CommandError> {
+        self.begun().await?;
+        match Outcome::of(&self.propose(Envelope::Open { owner }.around(&[])).await?) {
+            (Outcome::Opened(session), _) => Ok(session),
+            (other, _) => unreachable!("{other:?} is not the outcome of opening a session"),
+        }
+    }
+
+    /// Proposes an [encoded](crate::typed::encode) command, if every member can decode it. With an id it is executed once:
+    /// after an unknown outcome, propose it with the same id at any member, and get the first output.
+    ///
+    /// # Errors
+    /// [`CommandError`] states whether the command may have taken effect.
+    pub async fn execute(
+        &self,
+        id: Option<CommandId<'_>>,
+        command: &Bytes,
+    ) -> Result<Bytes, CommandError> {
+        let view = if id.is_some() { self.begun().await? } else { self.view()? };
+        let entry = match view.entry(id, command) {
+            Ok(entry) => entry,
+            Err(_) => self.catch_up().await.map(|()| view.entry(id, command))??,
+        };
+        self.output_of(&entry, self.propose(entry.clone()).await?)
+    }
+
+    /// Switches the cluster to the latest version of this program, and returns that version. It ends the possibility of a
+    /// rollback. Only the leader serves it.
+    ///
+    /// # Errors
+    /// [`CommandError::NotUpgraded`] if a member has not stated that version within `time_max`.
+    pub async fn upgrade(&self, time_max: Duration) -> Result<u32, CommandError> {
+        let view = self.view()?;
+        view.state().upgrades += 1;
+        let _upgrading = Upgrading(view);
+        let switched = async {
+            while view.state().version < view.version_max {
+                if self.leadership().role != RoleKind::Leader {
+                    return Err(ProposeError::from(self.redirection()).into());
+                }
+                sleep(PAUSE).await;
+            }
+            Ok(view.version_max)
+        };
+        timeout(time_max, switched).await.unwrap_or_else(|_| match self.due_envelope(view) {
+            Some(_) => Err(ProposeError::Unknown { leader: None }.into()),
+            None => Err(CommandError::NotUpgraded(view.version_max)),
+        })
+    }
+
+    /// The output of the state machine, within that of an entry.
+    pub(crate) fn output_of(&self, entry: &[u8], output: Bytes) -> Result<Bytes, CommandError> {
+        if self.shared().managed.is_none() || !entry.starts_with(MARK) {
+            return Ok(output);
+        }
+        match Outcome::of(&output) {
+            (Outcome::Executed | Outcome::Opened(_), output) => Ok(output),
+            (Outcome::OutputNotKept, _) => Err(CommandError::OutputNotKept),
+            (Outcome::SessionEnded, _) => Err(CommandError::SessionEnded),
+            (Outcome::OtherVersion, _) => Err(ProposeError::from(Refusal::NotReady).into()),
+        }
+    }
+
+    /// Proposes what the members have agreed on, whenever this node leads.
+    pub(crate) fn follow_agreement(&self) {
+        let Some(view) = self.shared().managed.clone() else { return };
+        let (handle, mut history, mut stopped) =
+            (self.downgrade(), self.history(), self.shared().stopped.subscribe());
+        let follow = async move {
+            while let Some(node) = handle() {
+                let due = node.due_envelope(&view);
+                // A later program, without the earlier version, could not replay its entries.
+                if due.is_none() && std::mem::take(&mut view.state().has_switched) {
+                    let error = node.compact().await.err().map(tracing::field::display);
+                    tracing::info!(target: TARGET, version = view.version_max, error, "the state machine is upgraded");
+                }
+                if let Some((envelope, term)) = due.zip(node.shared().leading.get()) {
+                    // It stays due after a failure.
+                    let _ = node.propose_in_term(term, envelope.around(&[])).await;
+                }
+                drop(node);
+                if due.is_some() {
+                    sleep(PAUSE).await;
+                } else if history.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = stopped.wait_for(Option::is_some) => {}
+                () = follow => {}
+            }
+        });
+    }
+
+    fn due_envelope(&self, view: &ManagedView) -> Option<Envelope<'static>> {
+        let agreed =
+            self.history_now().agreements.get(AGREEMENT)?.version.min(view.version_max.into());
+        let state = view.state();
+        if state.has_begun {
+            (u64::from(state.version) < agreed).then(|| Envelope::Switch(state.version + 1))
+        } else {
+            (u64::from(state.version) <= agreed).then_some(Envelope::Begin(state.version))
+        }
+    }
+
+    fn view(&self) -> Result<&ManagedView, CommandError> {
+        self.shared().managed.as_deref().ok_or(CommandError::NotManaged)
+    }
+
+    async fn begun(&self) -> Result<&ManagedView, CommandError> {
+        let view = self.view()?;
+        if !view.state().has_begun {
+            self.catch_up().await?;
+            let history = self.history_now();
+            if !view.state().has_begun {
+                let is_due = history.agreements.contains_key(AGREEMENT)
+                    || self.shared().applied.get() <= LogId::FIRST_STATE.index;
+                return Err(if is_due {
+                    ProposeError::from(Refusal::NotReady).into()
+                } else {
+                    CommandError::NotManaged
+                });
+            }
+        }
+        Ok(view)
+    }
+
+    /// The cluster may have switched without this node.
+    pub(crate) async fn catch_up(&self) -> Result<(), ProposeError> {
+        let fresh = self.wait_until_fresh(Consistency::Linearizable, CATCH_UP_TIME_MAX).await;
+        fresh.map_err(|_| self.redirection().into())
+    }
+}
+
+impl Drop for Upgrading<'_> {
+    fn drop(&mut self) {
+        self.0.state().upgrades -= 1;
+    }
+}

@@ -1,0 +1,77 @@
+//! The entries that the library adds to the log, and their outputs.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Begins an envelope and a captured record. In postcard no enum, list, string or number of 64 bits begins so.
+pub(crate) const MARK: &[u8; 11] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffm";
+
+/// Identifies a command, so that it is executed once however often it is proposed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CommandId<'a> {
+    /// The authenticated name that has opened the session. Under any other name the session does not exist.
+    pub owner: &'a str,
+    /// From [`NodeHandle::open_session`](crate::NodeHandle::open_session).
+    pub session: u64,
+    /// Counts the commands of the session from 1. A session has one command in progress at a time.
+    pub serial: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Envelope<'a> {
+    /// Every member reads envelopes, and the state has this version.
+    Begin(u32),
+    /// Every member contains this version: the state is migrated to it.
+    Switch(u32),
+    Open {
+        owner: &'a str,
+    },
+    /// The command follows. It is known to decode in this version.
+    Command {
+        version: u32,
+        #[serde(borrow)]
+        id: Option<CommandId<'a>>,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    /// The output of the state machine follows.
+    Executed,
+    Opened(u64),
+    OutputNotKept,
+    SessionEnded,
+    /// The cluster has switched since the command was checked.
+    OtherVersion,
+}
+
+impl<'a> Envelope<'a> {
+    pub(crate) fn around(self, command: &[u8]) -> Bytes {
+        joined(&(MARK, self), command)
+    }
+
+    /// `None` for a command without an envelope.
+    pub(crate) fn of(entry: &'a Bytes) -> postcard::Result<Option<(Self, Bytes)>> {
+        let Some(content) = entry.strip_prefix(MARK) else { return Ok(None) };
+        let (envelope, command) = postcard::take_from_bytes(content)?;
+        Ok(Some((envelope, entry.slice_ref(command))))
+    }
+}
+
+impl Outcome {
+    pub(crate) fn before(self, output: &[u8]) -> Bytes {
+        joined(&self, output)
+    }
+
+    pub(crate) fn of(output: &Bytes) -> (Self, Bytes) {
+        let (outcome, rest) = postcard::take_from_bytes(output).expect("this node has encoded it");
+        (outcome, output.slice_ref(rest))
+    }
+}
+
+pub(crate) fn joined(head: &impl Serialize, rest: &[u8]) -> Bytes {
+    let bytes = postcard::to_extend(head, Vec::with_capacity(64 + rest.len()));
+    let mut bytes = bytes.expect("postcard supports these types");
+    bytes.extend_from_slice(rest);
+    bytes.into()
+}

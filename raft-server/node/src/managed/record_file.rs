@@ -1,0 +1,106 @@
+//! The record of a state machine on disk, in a file of frames.
+//!
+//! The first frame is the record at an index, and is durable. The further ones are the outputs of later commands. They
+//! are not synced: a start rebuilds the sessions from the log, and only their outputs from these frames.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use bytes::{Buf, Bytes};
+use raft_core::LogIndex;
+use raft_core::ports::StorageFailure;
+
+const NAME: &str = "sessions";
+
+#[derive(Debug)]
+pub(crate) struct RecordFile {
+    directory: PathBuf,
+    file: Option<File>,
+    /// The index of the record, if the file exists.
+    pub(crate) index: Option<LogIndex>,
+    /// The size of that record.
+    pub(crate) record_bytes: u64,
+    /// The outputs that a start has found, until their entries are replayed.
+    pub(crate) outputs: BTreeMap<LogIndex, Bytes>,
+    unwritten: Vec<u8>,
+}
+
+impl RecordFile {
+    pub(crate) fn within(directory: PathBuf) -> Self {
+        let (file, index, record_bytes, outputs, unwritten) = Default::default();
+        Self { directory, file, index, record_bytes, outputs, unwritten }
+    }
+
+    /// Returns the record, if there is one.
+    pub(crate) fn read(&mut self) -> Result<Option<Bytes>, StorageFailure> {
+        let path = self.directory.join(NAME);
+        let mut rest = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => Bytes::from(read.map_err(|error| self.failure(error))?),
+        };
+        let (size, damaged) = (rest.len(), "it is damaged: replace this member");
+        let (index, record) = take_frame(&mut rest).ok_or_else(|| self.failure(damaged))?;
+        self.outputs = std::iter::from_fn(|| take_frame(&mut rest)).collect();
+        let file = File::options().append(true).open(path).map_err(|it| self.failure(it))?;
+        file.set_len((size - rest.len()) as u64).map_err(|error| self.failure(error))?;
+        // The process may have ended between a rename and its sync.
+        File::open(&self.directory).and_then(|it| it.sync_all()).map_err(|it| self.failure(it))?;
+        (self.file, self.index, self.record_bytes) = (Some(file), Some(index), record.len() as u64);
+        Ok(Some(record))
+    }
+
+    /// Replaces the file, atomically and durably.
+    pub(crate) fn replace(&mut self, index: LogIndex, record: &[u8]) -> Result<(), StorageFailure> {
+        raft_storage::data_directory::create(&self.directory).map_err(StorageFailure::of)?;
+        let (draft, mut frame) = (self.directory.join("sessions.new"), Vec::new());
+        put_frame(&mut frame, index, record);
+        let written = File::create(&draft).and_then(|mut file| {
+            file.write_all(&frame)?;
+            file.sync_all()?;
+            fs::rename(&draft, self.directory.join(NAME))?;
+            File::open(&self.directory)?.sync_all().map(|()| file)
+        });
+        self.file = Some(written.map_err(|error| self.failure(error))?);
+        (self.index, self.record_bytes) = (Some(index), record.len() as u64);
+        self.outputs = self.outputs.split_off(&index.next());
+        Ok(())
+    }
+
+    pub(crate) fn add_output(&mut self, index: LogIndex, output: &[u8]) {
+        put_frame(&mut self.unwritten, index, output);
+    }
+
+    /// The size of the outputs that are added and not written.
+    pub(crate) const fn staged_bytes(&self) -> u64 {
+        self.unwritten.len() as u64
+    }
+
+    pub(crate) fn write_outputs(&mut self) -> Result<(), StorageFailure> {
+        let frames = std::mem::take(&mut self.unwritten);
+        let written = self.file.iter_mut().try_for_each(|file| file.write_all(&frames));
+        written.map_err(|error| self.failure(error))
+    }
+
+    fn failure(&self, cause: impl std::fmt::Display) -> StorageFailure {
+        StorageFailure::of(format!("cannot use {}: {cause}", self.directory.join(NAME).display()))
+    }
+}
+
+fn put_frame(out: &mut Vec<u8>, index: LogIndex, content: &[u8]) {
+    let start = out.len();
+    out.extend([index.get(), content.len() as u64].map(u64::to_be_bytes).as_flattened());
+    out.extend_from_slice(content);
+    out.extend(crc32c::crc32c(&out[start..]).to_be_bytes());
+}
+
+/// Takes nothing of a frame that is incomplete or damaged.
+fn take_frame(bytes: &mut Bytes) -> Option<(LogIndex, Bytes)> {
+    let mut rest = bytes.clone();
+    let (index, length) = (rest.try_get_u64().ok()?, rest.try_get_u64().ok()?);
+    let content = rest.split_to(usize::try_from(length).ok().filter(|it| *it <= rest.len())?);
+    let checksum = crc32c::crc32c(&bytes[..bytes.len() - rest.len()]);
+    (rest.try_get_u32().ok()? == checksum).then(|| *bytes = rest)?;
+    Some((LogIndex(index), content))
+}

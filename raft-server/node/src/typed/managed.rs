@@ -1,0 +1,374 @@
+//! A state machine with the library's record: sessions, and the version that the cluster runs.
+//!
+//! An engine and the record's file are not written atomically. So the file never gets ahead of what the engine has made
+//! durable, and a start replays the log from the file's index. Entries that the engine has already only rebuild the record.
+
+use std::collections::VecDeque;
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::ports::{
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
+};
+use raft_core::{ClusterId, LogId, LogIndex};
+
+use super::digest::{mixed, of_unordered_bytes};
+use super::state_version::readable;
+use super::versioned::Versioned;
+use crate::builder::NodeBuilder;
+use crate::encoding::decode;
+use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome, joined};
+use crate::managed::record::{Record, response};
+use crate::managed::record_file::RecordFile;
+use crate::managed::view::{AGREEMENT, ManagedView};
+use crate::source_io::SourceReader;
+
+/// The format of an encoded record.
+const FORMAT: u32 = 1;
+
+/// The file is replaced once the log has grown by the size of the record. An entry counts this much beside its bytes.
+const ENTRY_BYTES: u64 = 64;
+
+/// A typed state machine with exactly-once commands and rolling upgrades. Pass it to [`NodeBuilder::managed`].
+///
+/// A cluster that runs the same machine without it adopts it node by node. Entries and snapshots keep their form until
+/// every member has it.
+#[derive(Debug)]
+pub struct Managed<M> {
+    machine: M,
+    record: Record,
+    view: Arc<ManagedView>,
+    file: Option<RecordFile>,
+    /// The cluster that captures, and the one that has captured the last restored state.
+    cluster: Option<ClusterId>,
+    restored_from: Option<ClusterId>,
+    flushed: LogIndex,
+    /// What the engine had applied at the start.
+    engine_index: LogIndex,
+    unrecorded_bytes: u64,
+    /// A digest of the outputs after an index, for a machine without a digest of its own.
+    outputs: (LogIndex, u64),
+}
+
+/// An encoded record: the format, the version of the state, the cluster, the skipped entries, and the record.
+type Encoded = (u32, u32, Option<ClusterId>, VecDeque<LogIndex>, Record);
+
+/// Some bytes before a captured state.
+struct Prefixed<S>(Bytes, S);
+
+impl NodeBuilder {
+    /// As [`state_machine`](Self::state_machine). The node also serves [sessions](crate::NodeHandle::open_session), and
+    /// switches to the machine's latest version once every member contains it. Propose with a [`TypedHandle`](super::TypedHandle).
+    #[must_use]
+    pub fn managed<M: Versioned>(mut self, machine: Managed<M>) -> Self {
+        self.managed = Some(Arc::clone(&machine.view));
+        self.supports(AGREEMENT, M::VERSION_MAX.into()).state_machine(machine)
+    }
+}
+
+impl<M: Versioned> Managed<M> {
+    /// A machine on disk also needs a [`directory`](Self::directory).
+    pub fn new(machine: M) -> Self {
+        let (record, file, cluster, restored_from, flushed, engine_index, outputs, state) =
+            Default::default();
+        let view = Arc::new(ManagedView { version_max: M::VERSION_MAX, check: M::check, state });
+        Self {
+            machine,
+            record,
+            view,
+            file,
+            cluster,
+            restored_from,
+            flushed,
+            engine_index,
+            unrecorded_bytes: 0,
+            outputs,
+        }
+    }
+
+    /// Where a machine on disk has its file `sessions`. Keep that file together with the engine's files.
+    #[must_use]
+    pub fn directory(self, directory: impl Into<PathBuf>) -> Self {
+        Self { file: M::IS_ON_DISK.then(|| RecordFile::within(directory.into())), ..self }
+    }
+
+    /// Whether the cluster keeps the earlier version, and so can be rolled back, until [`NodeHandle::upgrade`](crate::NodeHandle::upgrade).
+    #[must_use]
+    pub fn upgrade_on_command(self, waits: bool) -> Self {
+        self.view.state().waits_for_command = waits;
+        self
+    }
+
+    /// Names this cluster in captured states.
+    #[must_use]
+    pub fn cluster(self, cluster: ClusterId) -> Self {
+        Self { cluster: Some(cluster), ..self }
+    }
+
+    /// The cluster that the last restored state names.
+    pub const fn restored_from(&self) -> Option<ClusterId> {
+        self.restored_from
+    }
+
+    /// The state machine.
+    pub const fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    fn execute(
+        &mut self,
+        at: LogId,
+        id: Option<CommandId<'_>>,
+        command: &Bytes,
+    ) -> Result<Option<Bytes>, ApplyError> {
+        let output = if at.index <= self.engine_index {
+            self.file.as_mut().and_then(|file| file.outputs.remove(&at.index))
+        } else {
+            let output = self.machine.apply(at, command)?;
+            if let Some(file) = &mut self.file {
+                self.outputs.1 = mixed(self.outputs.1, of_unordered_bytes(&output));
+                id.inspect(|_| file.add_output(at.index, &output));
+            }
+            Some(output)
+        };
+        id.inspect(|id| self.record.on_executed(*id, output.as_deref()));
+        Ok(output)
+    }
+
+    fn set_version(&mut self, at: LogId, version: u32) -> Result<(), ApplyError> {
+        if at.index > self.engine_index {
+            self.check_version(version)
+                .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
+        }
+        self.record.version = Some(version);
+        self.publish();
+        Ok(())
+    }
+
+    /// Another version would execute the same entries differently.
+    fn check_version(&self, of_cluster: u32) -> Result<(), StorageFailure> {
+        let own = self.machine.version();
+        (readable(of_cluster, M::VERSION_MAX)? == own).then_some(()).ok_or_else(|| {
+            StorageFailure::of(format!(
+                "the data has version {of_cluster} of the state machine, and this program runs version {own}: start a \
+                 program that begins with version {of_cluster}, and upgrade with `Upgrade` or `DiskMachine::upgrade`"
+            ))
+        })
+    }
+
+    fn publish(&self) {
+        let version = self.record.version.unwrap_or_else(|| self.machine.version());
+        let mut state = self.view.state();
+        (state.version, state.has_begun) = (version, self.record.version.is_some());
+    }
+
+    fn encoded(&self) -> Bytes {
+        let skipped = self.view.state().skipped.clone();
+        joined(&(FORMAT, self.machine.version(), self.cluster, skipped, &self.record), &[])
+    }
+
+    fn load(&mut self, at: LogIndex, (_, _, cluster, mut skipped, record): Encoded) {
+        skipped.retain(|index| *index <= at);
+        (self.restored_from, self.record, self.view.state().skipped) = (cluster, record, skipped);
+        (self.flushed, self.outputs) = (at, (at.max(self.engine_index), 0));
+        self.publish();
+    }
+
+    /// Replaces the file, unless that would put it ahead of the engine.
+    fn write_record(&mut self) -> Result<(), StorageFailure> {
+        let is_outdated = self.file_index().is_some_and(|index| index != self.flushed);
+        if is_outdated && self.machine.durable_applied()? == self.flushed {
+            let (record, at) = (self.encoded(), self.flushed);
+            self.file.iter_mut().try_for_each(|file| file.replace(at, &record))?;
+            self.unrecorded_bytes = 0;
+        }
+        Ok(())
+    }
+
+    /// Without a file, a start takes the record for empty. So an empty one is written before the record has any content.
+    fn create_file(&mut self) -> Result<(), StorageFailure> {
+        let Some(file) = self.file.as_mut().filter(|it| it.index.is_none()) else { return Ok(()) };
+        let empty: Encoded = (FORMAT, 0, None, VecDeque::new(), Record::default());
+        file.replace(self.machine.durable_applied()?.min(self.flushed), &joined(&empty, &[]))
+    }
+
+    fn file_index(&self) -> Option<LogIndex> {
+        self.file.as_ref()?.index
+    }
+}
+
+impl<M: Versioned> StateMachine for Managed<M> {
+    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        if M::IS_ON_DISK && self.file.is_none() {
+            return Err(StorageFailure::of("a machine on disk needs `Managed::directory`"));
+        }
+        self.engine_index = self.machine.applied()?;
+        let stored = self.file.as_mut().map(RecordFile::read).transpose()?.flatten();
+        let at = self.file_index().unwrap_or(self.engine_index);
+        if at > self.engine_index {
+            let engine = self.engine_index;
+            return Err(StorageFailure::of(format!(
+                "it has lost data: it had applied entry {at}, and now has entry {engine}; replace this member"
+            )));
+        }
+        self.load(at, stored.map(|it| decoded::<M>(&it)).transpose()?.unwrap_or_default());
+        Ok(at)
+    }
+
+    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        let durable = self.machine.durable_applied()?;
+        Ok(self.file_index().map_or(durable, |index| index.min(durable)))
+    }
+
+    fn apply(&mut self, at: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
+        let unsupported = |reason| ApplyError::Unsupported { reason };
+        let opened = Envelope::of(entry).map_err(|_| {
+            unsupported("a later release has written it: upgrade this node".to_owned())
+        })?;
+        if let Some(version) = self.record.version.filter(|_| at.index > self.engine_index) {
+            self.check_version(version).map_err(|failure| unsupported(failure.reason))?;
+        }
+        self.unrecorded_bytes += ENTRY_BYTES + entry.len() as u64;
+        let Some((envelope, command)) = opened else {
+            return Ok(self.execute(at, None, entry)?.unwrap_or_default());
+        };
+        match (envelope, self.record.version) {
+            (Envelope::Begin(version), None) => {
+                self.create_file()?;
+                self.set_version(at, version)?;
+            }
+            (_, None) => {
+                Err(StorageFailure::of("its file `sessions` is lost: replace this member"))?
+            }
+            (Envelope::Switch(to), Some(from)) if to > from => {
+                if at.index > self.engine_index && to <= M::VERSION_MAX {
+                    self.machine.upgrade(at)?;
+                }
+                self.view.state().has_switched = true;
+                self.set_version(at, to)?;
+            }
+            (Envelope::Begin(_) | Envelope::Switch(_), Some(_)) => {}
+            (Envelope::Open { owner }, Some(_)) => {
+                return Ok(Outcome::Opened(self.record.open(owner, at)).before(&[]));
+            }
+            (Envelope::Command { version, id }, Some(current)) => {
+                let earlier = id.and_then(|id| self.record.response_to(id));
+                if earlier.is_none() && version == current {
+                    return Ok(response(self.execute(at, id, &command)?.as_deref()));
+                }
+                self.view.on_skipped(at.index);
+                return Ok(earlier.unwrap_or_else(|| Outcome::OtherVersion.before(&[])));
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
+        self.unrecorded_bytes += self.file.as_ref().map_or(0, RecordFile::staged_bytes);
+        self.file.iter_mut().try_for_each(RecordFile::write_outputs)?;
+        if applied.index > self.engine_index {
+            self.machine.flush(applied)?;
+        }
+        self.flushed = applied.index;
+        let is_due = self.file.as_ref().is_some_and(|it| self.unrecorded_bytes >= it.record_bytes);
+        if is_due { self.write_record() } else { Ok(()) }
+    }
+
+    fn staged_bytes(&self) -> u64 {
+        self.machine.staged_bytes() + self.file.as_ref().map_or(0, RecordFile::staged_bytes)
+    }
+
+    fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
+        self.machine.query(query)
+    }
+
+    /// Members compare their outputs only if they have executed the same entries since their last digest.
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let next = (self.flushed.max(self.engine_index), 0);
+        let (since, value) = std::mem::replace(&mut self.outputs, next);
+        let version = crc32c::crc32c(&since.get().to_be_bytes());
+        let own =
+            if self.flushed < self.engine_index { None } else { self.machine.state_digest()? };
+        Ok(own.or(Some(StateDigest { version, value })))
+    }
+
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        if self.flushed < self.engine_index { Ok(None) } else { self.machine.initial_digest() }
+    }
+
+    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        if self.flushed < self.engine_index {
+            return Err(StorageFailure::of("the node is still replaying its log: try again"));
+        }
+        let state = self.machine.capture()?;
+        self.write_record()?;
+        if self.record.version.is_none() {
+            return Ok(state);
+        }
+        let record = self.encoded();
+        Ok(Box::new(Prefixed(joined(&(MARK, (record.len() as u64).to_be_bytes()), &record), state)))
+    }
+
+    fn state_check(&self) -> Option<StateCheck> {
+        let of_machine = self.machine.state_check();
+        Some(Arc::new(move |at, beginning| match split_head(beginning) {
+            Some((_, record)) => check_format::<M>(record),
+            None => of_machine.iter().try_for_each(|check| check(at, beginning)),
+        }))
+    }
+
+    fn restore(
+        &mut self,
+        applied: LogId,
+        source: &mut dyn SnapshotSource,
+    ) -> Result<(), StorageFailure> {
+        let mut read = |length| {
+            let mut bytes = Vec::new();
+            let read = SourceReader(source).take(length).read_to_end(&mut bytes);
+            read.map(|_| Bytes::from(bytes)).map_err(StorageFailure::of)
+        };
+        let (mut head, mut encoded) = (read(MARK.len() as u64 + 8)?, Encoded::default());
+        if let Some((length, _)) = split_head(&head) {
+            (head, encoded) = (Bytes::new(), decoded::<M>(&read(length)?)?);
+            self.create_file()?;
+        }
+        // After a crash from here on, the file is behind the log, and the start restores the snapshot again.
+        self.machine.restore(applied, &mut Prefixed(head, source))?;
+        self.engine_index = LogIndex::ZERO;
+        self.load(applied.index, encoded);
+        self.record.version.map_or(Ok(()), |version| self.check_version(version))?;
+        let record = self.file_index().map(|_| self.encoded());
+        self.file.iter_mut().zip(record).try_for_each(|(file, it)| file.replace(applied.index, &it))
+    }
+}
+
+/// The length of the record that a captured state begins with, and the bytes after that length.
+fn split_head(captured: &[u8]) -> Option<(u64, &[u8])> {
+    let (length, rest) = captured.strip_prefix(MARK)?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*length), rest))
+}
+
+fn check_format<M: Versioned>(record: &[u8]) -> Result<(), StorageFailure> {
+    match postcard::take_from_bytes(record) {
+        Ok(((FORMAT, version), _)) => readable(version, M::VERSION_MAX).map(drop),
+        Ok(_) | Err(_) => Err(StorageFailure::of(
+            "the sessions have the format of a later release: upgrade this node",
+        )),
+    }
+}
+
+fn decoded<M: Versioned>(record: &[u8]) -> Result<Encoded, StorageFailure> {
+    check_format::<M>(record).and_then(|()| decode(record).map_err(StorageFailure::of))
+}
+
+impl<S: std::ops::DerefMut<Target: SnapshotSource> + Send> SnapshotSource for Prefixed<S> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
+        if self.0.is_empty() { self.1.read(buffer) } else { self.0.read(buffer) }
+    }
+
+    fn size_estimate(&self) -> Option<u64> {
+        Some(self.1.size_estimate()? + self.0.len() as u64)
+    }
+}

@@ -1,0 +1,168 @@
+//! Typed state machines as the library manages them, with one version or with two.
+
+use bytes::Bytes;
+use raft_core::ports::{
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
+};
+use raft_core::{LogId, LogIndex};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::in_memory::{InMemory, split_version, state_in, version_check};
+use super::machine::TypedMachine;
+use super::requests::RequestTypes;
+use crate::encoding::{EncodingError, decode};
+
+/// What [`Managed`](super::Managed) needs of a state machine. [`InMemory`], [`OnDisk`](super::OnDisk) and [`Upgrade`] have it.
+pub trait Versioned: StateMachine {
+    /// The types of the latest version.
+    type Requests: RequestTypes;
+    /// The latest version that this program contains.
+    const VERSION_MAX: u32;
+    /// Whether the state outlives the process.
+    const IS_ON_DISK: bool = false;
+
+    /// The version that executes commands now.
+    fn version(&self) -> u32 {
+        Self::VERSION_MAX
+    }
+
+    /// Checks that this version can execute a command.
+    ///
+    /// # Errors
+    /// The command is refused before it reaches the log.
+    fn check(_version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        decode::<<Self::Requests as RequestTypes>::Command>(command).map(drop)
+    }
+
+    /// Migrates the state to the next version, as the effect of this entry.
+    ///
+    /// # Errors
+    /// As [`StateMachine::apply`].
+    fn upgrade(&mut self, _id: LogId) -> Result<(), ApplyError> {
+        Ok(())
+    }
+}
+
+impl<M: TypedMachine + Serialize + DeserializeOwned> Versioned for InMemory<M> {
+    type Requests = M;
+    const VERSION_MAX: u32 = M::STATE_VERSION;
+}
+
+/// Two versions of a state machine in memory, for a rolling upgrade of a [`Managed`](super::Managed) one.
+///
+/// It executes, answers and captures exactly as `InMemory<Old>`, until the cluster switches. At that entry every member
+/// calls `New::from`, which must be deterministic. `New` has the next [`STATE_VERSION`](TypedMachine::STATE_VERSION), and its
+/// four request types are those of `Old`, or have further variants at their ends.
+#[derive(Debug)]
+pub struct Upgrade<Old, New> {
+    old: Option<InMemory<Old>>,
+    new: Option<InMemory<New>>,
+}
+
+impl<Old, New> Upgrade<Old, New>
+where
+    Old: TypedMachine + Serialize + DeserializeOwned,
+    New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
+{
+    /// `initial` is the state that the earlier program passes to [`InMemory`].
+    pub const fn new(initial: Old) -> Self {
+        const {
+            assert!(
+                New::STATE_VERSION == Old::STATE_VERSION + 1,
+                "set `STATE_VERSION` of the new state machine to that of the old one plus 1"
+            );
+        }
+        Self { old: Some(InMemory(initial)), new: None }
+    }
+
+    fn current(&mut self) -> &mut dyn StateMachine {
+        match &mut self.old {
+            Some(old) => old,
+            None => self.new.as_mut().expect("a migration that panics stops the node"),
+        }
+    }
+}
+
+impl<Old, New> Versioned for Upgrade<Old, New>
+where
+    Old: TypedMachine + Serialize + DeserializeOwned,
+    New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
+{
+    type Requests = New;
+    const VERSION_MAX: u32 = New::STATE_VERSION;
+
+    fn version(&self) -> u32 {
+        if self.old.is_some() { Old::STATE_VERSION } else { New::STATE_VERSION }
+    }
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        decode::<New::Command>(command)?;
+        let is_known = version == New::STATE_VERSION || decode::<Old::Command>(command).is_ok();
+        is_known.then_some(()).ok_or_else(|| EncodingError::needs_upgrade(version))
+    }
+
+    fn upgrade(&mut self, _id: LogId) -> Result<(), ApplyError> {
+        self.new = self.new.take().or_else(|| Some(InMemory(self.old.take()?.0.into())));
+        Ok(())
+    }
+}
+
+impl<Old, New> StateMachine for Upgrade<Old, New>
+where
+    Old: TypedMachine + Serialize + DeserializeOwned,
+    New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
+{
+    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
+        self.current().apply(id, command)
+    }
+
+    fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {
+        Ok(())
+    }
+
+    fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
+        if self.old.is_some() && decode::<Old::Query>(query).is_err() {
+            return Err(StorageFailure::of(EncodingError::needs_upgrade(Old::STATE_VERSION)).into());
+        }
+        self.current().query(query)
+    }
+
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.current().state_digest()
+    }
+
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.current().initial_digest()
+    }
+
+    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        self.current().capture()
+    }
+
+    fn state_check(&self) -> Option<StateCheck> {
+        Some(version_check::<New>())
+    }
+
+    fn restore(
+        &mut self,
+        _applied: LogId,
+        source: &mut dyn SnapshotSource,
+    ) -> Result<(), StorageFailure> {
+        let captured = source.read_to_end(usize::MAX)?;
+        (self.old, self.new) = if split_version::<New>(&captured)?.0 == New::STATE_VERSION {
+            (None, Some(InMemory(state_in(&captured)?)))
+        } else {
+            (Some(InMemory(state_in(&captured)?)), None)
+        };
+        Ok(())
+    }
+}
