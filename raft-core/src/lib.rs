@@ -245,7 +245,6 @@ extern crate alloc;
 
 mod config;
 mod contradiction;
-#[doc(hidden)]
 pub mod durations;
 mod effect;
 mod entries;

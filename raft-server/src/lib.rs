@@ -11,6 +11,7 @@
 //! | `certificates` | `certificates`, an authority for tests and small clusters | QUIC and TLS |
 //! | `client` | `kv::client`, the client library of the key-value server, and its protocol | QUIC and TLS |
 //! | `metrics` | `metrics`, the status of a node as text for Prometheus | Rust only |
+//! | `service` | `service`: a typed state machine with a client port, a dashboard and a command line | QUIC, TLS and HTTP |
 //! | `server` (default) | all of these, the key-value server and the program `raft-server` | RocksDB |
 //!
 //! This crate re-exports smaller ones: `raft-server-node`, `raft-server-client` and others. Its README lists them, and has
@@ -81,6 +82,8 @@ struct EmbeddingDoctests;
 
 #[cfg(feature = "client")]
 pub mod kv;
+#[cfg(feature = "client")]
+pub mod service;
 
 #[cfg(feature = "server")]
 pub use raft_server_daemon::loopback::{ports as loopback_ports, proxy as loopback_proxy};

@@ -5,15 +5,15 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use raft_server_daemon::process::exit;
-use raft_server_daemon::process::exit::Failure;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::process::exit;
+use raft_server_program::Operation;
 
-use crate::completions::{self, CompletionsArgs};
-use crate::manual_pages::{self, ManualPagesArgs};
-use crate::{
-    cert, check, config, dev, etcd, import, init, log, recover, serve, snapshot, variables, verbs,
-};
+use crate::product::KeyValueServer;
+use crate::{etcd, import, verbs};
+
+/// The commands in the order of the help.
+const ORDER: &str = "serve etcd dev init check cert config log snapshot import recover put get del range txn watch lease lock \
+    elect compact compact-log backup status top explain log-level record members settings transfer completions manual-pages bench";
 
 /// A replicated key-value store on Raft.
 #[derive(Parser, Debug)]
@@ -26,40 +26,15 @@ pub(crate) struct Cli {
 #[allow(clippy::large_enum_variant, reason = "one value a process; clap cannot flatten a box")]
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Run a node in the foreground
-    Serve(Box<serve::ServeArgs>),
+    #[command(flatten)]
+    Operation(Operation),
     /// Run a node from the flags, variables or configuration file of etcd, as this program does under the name `etcd`
     Etcd(etcd::EtcdArgs),
-    /// Run a cluster of nodes on this machine, for development
-    Dev(dev::DevArgs),
-    /// Write the configurations, certificates and units of a new cluster or of a further node, one directory for each
-    /// machine
-    Init(init::InitArgs),
-    /// Validate a configuration and the files that it names, or compare those of several nodes
-    Check(Box<check::CheckArgs>),
-    /// Issue, renew, revoke and show certificates
-    #[command(subcommand)]
-    Cert(cert::CertCommand),
-    /// Print the reference of all settings
-    #[command(subcommand)]
-    Config(config::ConfigCommand),
-    /// Inspect or repair the log of a stopped node
-    #[command(subcommand)]
-    Log(log::LogCommand),
-    /// Save the state of a node to a file, verify such a file, or make a new cluster out of it
-    #[command(subcommand)]
-    Snapshot(snapshot::SnapshotCommand),
     /// Make the data directory of a member of a new cluster out of a snapshot of etcd, or keep that cluster in step
     /// with a running etcd
     Import(Box<import::ImportArgs>),
-    /// Recover a cluster that has lost its quorum for good, from the data of a stopped node
-    Recover(Box<recover::RecoverArgs>),
     #[command(flatten)]
     Verb(verbs::Verb),
-    /// Print the script with which a shell completes commands and flags
-    Completions(CompletionsArgs),
-    /// Write a manual page for each command to a directory
-    ManualPages(ManualPagesArgs),
     /// Check whether a cluster keeps up with a load, or measure it under a load of your own
     Bench(Box<verbs::BenchArgs>),
 }
@@ -74,58 +49,16 @@ pub fn run() -> ExitCode {
         let outcome = etcd::run(etcd::EtcdArgs { flags: flags.to_vec() });
         return outcome.unwrap_or_else(|failure| failure.report(&[]));
     }
-    let command = variables::without_empty(Cli::command());
-    let parsed = command.clone().try_get_matches_from(&arguments).and_then(|matches| {
-        let variables = variables::in_effect(&command, &matches);
-        Ok((Cli::from_arg_matches(&matches)?.command, variables))
+    let command = ORDER.split(' ').enumerate().fold(Cli::command(), |all, (place, name)| {
+        all.mut_subcommand(name, |command| command.display_order(place))
     });
-    let (command, variables) = match parsed {
-        Ok(parsed) => parsed,
-        Err(error) => return usage(&command, &error, &arguments),
-    };
-    match outcome(command, &variables) {
-        Ok(code) => code,
-        Err(failure) => failure.report(&variables),
-    }
-}
-
-fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> {
-    match command {
-        Command::Serve(args) => serve::run(*args)?,
-        Command::Etcd(args) => return etcd::run(args),
-        Command::Dev(args) => dev::run(&args)?,
-        Command::Init(args) => init::run(args)?,
-        Command::Check(args) => check::run(*args, variables)?,
-        Command::Cert(command) => cert::run(command)?,
-        Command::Config(command) => config::run(&command)?,
-        Command::Log(command) => log::run(&command)?,
-        Command::Snapshot(command) => return snapshot::run(command),
-        Command::Import(args) => import::run(*args)?,
-        Command::Recover(args) => recover::run(&args)?,
-        Command::Verb(verb) => return verb.run(),
-        Command::Completions(args) => completions::run(&args, Cli::command())?,
-        Command::ManualPages(args) => manual_pages::run(&args, Cli::command())?,
-        Command::Bench(args) => return verbs::bench(&args),
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Prints the error of the parser, or the help or version that was requested.
-fn usage(command: &clap::Command, error: &clap::Error, arguments: &[OsString]) -> ExitCode {
-    let is_request = |argument: &OsString| {
-        ["-h", "--help", "help", "-V", "--version"].iter().any(|request| argument == request)
-    };
-    // `-hello` contains the flag `-h`.
-    if !error.use_stderr() && !arguments.iter().any(is_request) {
-        note("a key or value begins with `-`: write `--` before the keys and values");
-        return ExitCode::from(2);
-    }
-    // A reader that has closed the pipe is not an error.
-    let _ = error.print();
-    if let Some(variable) = variables::blamed(command, error, arguments) {
-        note(format_args!("the value is that of the variable {variable}"));
-    }
-    ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+    raft_server_program::main(command, |cli: Cli, _, called| match cli.command {
+        Command::Operation(operation) => operation.run(KeyValueServer, called),
+        Command::Etcd(args) => etcd::run(args),
+        Command::Import(args) => import::run(*args).map(|()| ExitCode::SUCCESS),
+        Command::Verb(verb) => verb.run(),
+        Command::Bench(args) => verbs::bench(&args),
+    })
 }
 
 #[cfg(test)]
@@ -156,5 +89,72 @@ mod tests {
             }
         }
         tidy::report("commands that do not parse", &violations);
+    }
+}
+
+#[cfg(test)]
+mod duration_tests {
+    use clap::Parser;
+    use raft_core::durations::FORMS;
+
+    use crate::command::Cli;
+
+    /// Each flag with what it makes of `108`; `None` if it needs a unit.
+    const FLAGS: &[(&str, Option<&str>)] = &[
+        ("serve --election-timeout", None),
+        ("serve --auto-compaction-retention", Some("Number(108)")),
+        ("init --valid-for", None),
+        ("cert ca --valid-for", None),
+        ("cert renew a.pem --valid-for", None),
+        ("bench --duration", None),
+        ("get a --staleness-max", None),
+        ("log-level debug --for", None),
+        ("get a --timeout", Some("108.0")),
+        ("lease grant", Some("108s")),
+        ("lock a --ttl", Some("108s")),
+        ("lock a --wait", Some("108s")),
+        ("members promote 4 --wait", Some("108s")),
+        ("status --watch", Some("108s")),
+        ("top --interval", Some("108s")),
+    ];
+
+    /// The parsed command line in its `Debug` form, or the error.
+    fn parsed(flag: &str, value: &str) -> Result<String, String> {
+        let arguments = ["raft-server"].into_iter().chain(flag.split(' ')).chain([value]);
+        Cli::try_parse_from(arguments).map(|it| format!("{it:?}")).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn every_flag_takes_every_form() {
+        let sums = ["1m48s", " 1 min 48 s ", "+1.8m", ".03h", "0.00125d"];
+        let small = ["108000ms", "108000000us", "108000000\u{b5}s", "108000000000ns"];
+        for (flag, _) in FLAGS {
+            let expected = parsed(flag, "108s").unwrap();
+            assert!(expected.contains("108s") || expected.contains("108.0"), "{expected}");
+            for form in sums.into_iter().chain(small) {
+                assert_eq!(parsed(flag, form).as_ref(), Ok(&expected), "{flag} {form}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_flag_has_its_own_meaning_for_a_number_without_a_unit() {
+        for (flag, meaning) in FLAGS {
+            match (parsed(flag, "108"), meaning) {
+                (Ok(found), Some(meaning)) => assert!(found.contains(meaning), "{flag}: {found}"),
+                (Err(error), None) => assert!(error.contains(FORMS), "{flag}: {error}"),
+                (found, _) => panic!("{flag}: {found:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn every_flag_refuses_other_texts_with_the_forms_that_it_takes() {
+        for (flag, _) in FLAGS {
+            for wrong in ["", "soon", "1h2", "1y", "999999999999999999d"] {
+                let error = parsed(flag, wrong).expect_err(flag);
+                assert!(error.contains(FORMS), "{flag} {wrong}: {error}");
+            }
+        }
     }
 }

@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server;
+use raft_server_operations::config::ProgramKind;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_program::config_args::ConfigArgs;
+use raft_server_program::term_floor_args::TermFloorArgs;
 use raft_storage::open_snapshot_file;
 use serde_json::json;
 
-use crate::config_args::ConfigArgs;
 use crate::follow::{self, SidesArgs, Task};
 use crate::output::{Format, print_json, print_text};
-use crate::term_floor_args::TermFloorArgs;
 
 /// How a cluster is made.
 const HELP: &str = "\
@@ -76,7 +77,7 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
             format!("{} cannot be imported: {remedy}", file.display()),
         ));
     }
-    let (config, _) = args.config.load()?;
+    let (config, _) = args.config.load(ProgramKind::KeyValue)?;
     let summary =
         server::import(&config, file, args.bump_revision, args.term_floor.chosen(), args.follow)?;
     let revision = summary.revision.get().saturating_add(args.bump_revision);

@@ -8,33 +8,13 @@
 //! }
 //! ```
 
-mod cert;
-mod check;
-mod check_files;
-mod check_network;
-mod client_file;
 mod command;
-mod completions;
-mod config;
-mod config_args;
-mod data_dir_args;
-mod dev;
-mod duration_args;
 mod etcd;
 mod follow;
 mod import;
-mod init;
-mod log;
-mod manual_pages;
-mod new_files;
 mod output;
-mod recover;
-mod serve;
-mod shell_word;
+mod product;
 mod snapshot;
-mod sourced;
-mod term_floor_args;
-mod variables;
 mod verbs;
 
 pub use command::run;

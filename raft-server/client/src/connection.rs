@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use quinn::{RecvStream, SendStream};
 use raft_server_protocol::wire::{
-    Extensions, FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response,
-    ServerHello, read_message, write_frame_within,
+    Extensions, FrameError, FrameReader, REQUEST_BYTES_MAX, Response, ServerHello, read_response,
+    write_frame_within,
 };
 use rustc_hash::FxHashMap;
+use serde::Serialize;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use crate::reported_members::ReportedMembers;
@@ -59,7 +60,7 @@ pub(crate) struct NodeConnection {
 #[derive(Debug, Default)]
 struct State {
     next_id: u64,
-    waiting: FxHashMap<u64, oneshot::Sender<Response>>,
+    waiting: FxHashMap<u64, oneshot::Sender<(Response, Bytes)>>,
     /// The calls whose next reply is due.
     replies_due: usize,
     outgoing: Vec<u8>,
@@ -189,7 +190,10 @@ impl NodeConnection {
 
     /// Sends a request and waits for its response. If the future is dropped, the response is
     /// discarded; the request may still take effect.
-    pub(crate) async fn request(&self, body: RequestBody) -> Result<Response, RequestError> {
+    pub(crate) async fn request(
+        &self,
+        body: &(impl Serialize + Sync),
+    ) -> Result<(Response, Bytes), RequestError> {
         let Ok(_permit) = self.in_flight.acquire().await else {
             return Err(RequestError::NotSent(self.loss_reason()));
         };
@@ -210,8 +214,8 @@ impl NodeConnection {
 
     fn enqueue(
         &self,
-        body: RequestBody,
-        sender: oneshot::Sender<Response>,
+        body: &(impl Serialize + Sync),
+        sender: oneshot::Sender<(Response, Bytes)>,
     ) -> Result<PendingResponse<'_>, RequestError> {
         let mut state = self.state();
         if let Some(reason) = &state.lost {
@@ -219,7 +223,7 @@ impl NodeConnection {
         }
         let id = state.next_id;
         let was_empty = state.outgoing.is_empty();
-        write_frame_within(&mut state.outgoing, &Request { id, body }, REQUEST_BYTES_MAX)
+        write_frame_within(&mut state.outgoing, &(id, body), REQUEST_BYTES_MAX)
             .map_err(RequestError::Frame)?;
         state.next_id += 1;
         let was_idle = state.waiting.is_empty();
@@ -234,8 +238,8 @@ impl NodeConnection {
         Ok(PendingResponse { connection: self, id })
     }
 
-    fn complete(&self, response: Response) {
-        let waiting = self.state().waiting.remove(&response.id);
+    fn complete(&self, response: (Response, Bytes)) {
+        let waiting = self.state().waiting.remove(&response.0.id);
         if let Some(waiting) = waiting {
             // The caller may have been cancelled.
             let _ = waiting.send(response);
@@ -316,7 +320,7 @@ async fn read(connection: Arc<NodeConnection>, mut receive: RecvStream, mut read
         loop {
             match reader
                 .next_frame()
-                .and_then(|frame| frame.map(|frame| read_message::<Response>(&frame)).transpose())
+                .and_then(|frame| frame.map(|frame| read_response(&frame)).transpose())
             {
                 Ok(Some(response)) => connection.complete(response),
                 Ok(None) => break,

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_server_protocol::wire::{Call, Refusal, Reply, RequestBody, Response, ResponseBody};
+use futures_util::TryFutureExt;
+use raft_server_protocol::wire::{
+    Call, Consistency, Refusal, Reply, RequestBody, Response, ResponseBody,
+};
 use tracing::debug;
 
 use crate::call_stream::CallStream;
@@ -45,7 +48,7 @@ impl Exchange for RequestBody {
         &self,
         connection: &Arc<NodeConnection>,
     ) -> impl Future<Output = Result<Response, RequestError>> + Send {
-        connection.request(self.clone())
+        connection.request(self).map_ok(|(response, _)| response)
     }
 
     fn conclude(
@@ -146,7 +149,7 @@ pub(crate) fn other_reply(reply: &Reply) -> Error {
 }
 
 /// Returns the response if it ends the call, `None` if another attempt is due.
-fn on_response(
+pub(crate) fn on_response(
     nodes: &Nodes,
     target: Target,
     node: NodeIndex,
@@ -235,6 +238,15 @@ fn on_refusal(
         Refusal::NoSpace(no_space) => return Err(progress.error(Error::NoSpace(no_space))),
     }
     Ok(())
+}
+
+impl Target {
+    pub(crate) const fn of_read(consistency: Consistency) -> Self {
+        match consistency {
+            Consistency::Linearizable | Consistency::Leased => Self::Leader,
+            Consistency::Serializable | Consistency::Bounded { .. } => Self::AnyNode,
+        }
+    }
 }
 
 #[cfg(test)]

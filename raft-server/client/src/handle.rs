@@ -172,10 +172,7 @@ impl Client {
         safety: RetrySafety,
     ) -> Result<Read<RangeResult>, Error> {
         let body = RequestBody::Range { request, consistency };
-        let target = match consistency {
-            Consistency::Linearizable | Consistency::Leased => Target::Leader,
-            Consistency::Serializable | Consistency::Bounded { .. } => Target::AnyNode,
-        };
+        let target = Target::of_read(consistency);
         let (response, _) = self.caller.call(target, body, safety, self.caller.deadline()).await?;
         let ResponseBody::Range { result, staleness_ms } = response else {
             return Err(unexpected(&response));

@@ -49,12 +49,10 @@ mod keep_alive;
 mod leases;
 mod liveness;
 #[cfg(feature = "load")]
-#[doc(hidden)]
 pub mod load;
 mod local_ports;
 mod lock;
 mod long_ranges;
-#[doc(hidden)]
 pub mod loopback_ports;
 mod members_watch;
 mod moment;
@@ -67,6 +65,8 @@ mod reported_members;
 mod session;
 mod settings;
 mod snapshots;
+#[cfg(feature = "typed")]
+mod typed;
 mod watch;
 mod watch_task;
 
@@ -79,4 +79,6 @@ pub use leases::Lease;
 pub use lock::Lock;
 pub use raft_server_protocol as protocol;
 pub use snapshots::{SnapshotDownload, SnapshotTransport};
+#[cfg(feature = "typed")]
+pub use typed::TypedClient;
 pub use watch::Watch;

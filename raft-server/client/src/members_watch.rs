@@ -31,7 +31,7 @@ pub(crate) async fn watch(connection: Arc<NodeConnection>) {
         if timeout(pause.mul_f64(0.5 + fastrand::f64()), connection.quic().closed()).await.is_ok() {
             return;
         }
-        let Ok(response) = connection.request(RequestBody::Members).await else { return };
+        let Ok((response, _)) = connection.request(&RequestBody::Members).await else { return };
         let ResponseBody::Members(reports) = response.body else { continue };
         let address = |report: MemberReport| Some((report.node, report.client_address?));
         let members: MemberAddresses = reports.into_iter().filter_map(address).collect();

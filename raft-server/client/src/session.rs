@@ -7,7 +7,10 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use raft_server_protocol::commands::{Command, Op, Outcome, Output, Put, SessionSerial};
+use futures_util::FutureExt;
+use raft_server_protocol::commands::{
+    Command, Op, Outcome, Output, Put, SessionSerial, StoreRefusal,
+};
 use raft_server_protocol::wire::{Call, LeaseId, Reply, RequestBody};
 use tokio::time::Instant;
 
@@ -31,51 +34,61 @@ pub(crate) enum Write {
 
 /// Applies a write once.
 pub(crate) async fn command(caller: &Caller, write: Write) -> Result<Output, Error> {
+    let write = &write;
+    let attempt = |session, deadline| async move {
+        let (output, attempts) = match write.clone() {
+            Write::Op(op) => {
+                let body = RequestBody::Command(Command { session: Some(session), op });
+                let (response, attempts) =
+                    caller.call_leader(body, RetrySafety::Deduplicated, deadline).await?;
+                (output(response)?, attempts)
+            }
+            Write::PutWithLease(put, lease) => {
+                Box::pin(put_with_lease(caller, session, (put, lease), deadline)).await?
+            }
+        };
+        if let Outcome::Refused(refusal) = output.outcome
+            && refusal.ends_session()
+        {
+            return Ok((Err(refusal), attempts));
+        }
+        Ok((Ok(output), attempts))
+    };
+    in_session(caller, attempt).await
+}
+
+/// Sends a command with the next serial of some session.
+pub(crate) async fn in_session<T, F: Future<Output = AttemptResult<T>>>(
+    caller: &Caller,
+    send: impl Fn(SessionSerial, Instant) -> F,
+) -> Result<T, Error> {
     let deadline = caller.deadline();
+    let attempt = |IdleSession { id, last_serial }| {
+        let serial = last_serial + 1;
+        send(SessionSerial { session: id, serial }, deadline)
+            .map(move |result| (result, IdleSession { id, last_serial: serial }))
+    };
     let taken = caller.take_session();
     let was_idle = taken.is_some();
     let session = match taken {
         Some(session) => session,
         None => Box::pin(open(caller, deadline)).await?,
     };
-    let (result, session) = attempt(caller, session, write.clone(), deadline).await;
+    let (result, session) = attempt(session).await;
     match result {
         // The session was evicted while it was idle, and no other attempt can have been applied:
         // a new session is safe.
-        Ok((Output { outcome: Outcome::Refused(refusal), .. }, attempts))
-            if refusal.ends_session() && was_idle && attempts == Attempts::Single =>
-        {
+        Ok((Err(_), Attempts::Single)) if was_idle => {
             let session = Box::pin(open(caller, deadline)).await?;
-            let (result, session) = attempt(caller, session, write, deadline).await;
+            let (result, session) = attempt(session).await;
             conclude(caller, result, session)
         }
         result => conclude(caller, result, session),
     }
 }
 
-type AttemptResult = Result<(Output, Attempts), Error>;
-
-async fn attempt(
-    caller: &Caller,
-    session: IdleSession,
-    write: Write,
-    deadline: Instant,
-) -> (AttemptResult, IdleSession) {
-    let IdleSession { id, last_serial } = session;
-    let serial = last_serial + 1;
-    let session = SessionSerial { session: id, serial };
-    let result = match write {
-        Write::Op(op) => {
-            let body = RequestBody::Command(Command { session: Some(session), op });
-            let called = caller.call_leader(body, RetrySafety::Deduplicated, deadline).await;
-            called.and_then(|(response, attempts)| Ok((output(response)?, attempts)))
-        }
-        Write::PutWithLease(put, lease) => {
-            Box::pin(put_with_lease(caller, session, (put, lease), deadline)).await
-        }
-    };
-    (result, IdleSession { id, last_serial: serial })
-}
+/// An output, or the refusal that ends the session.
+type AttemptResult<T> = Result<(Result<T, StoreRefusal>, Attempts), Error>;
 
 /// While a member runs release 0.1.1, the put is sent once, outside of the session.
 async fn put_with_lease(
@@ -83,7 +96,7 @@ async fn put_with_lease(
     session: SessionSerial,
     (put, lease): (Put, LeaseId),
     deadline: Instant,
-) -> AttemptResult {
+) -> Result<(Output, Attempts), Error> {
     let lacked_at = || caller.lacked_sessions_at.lock().unwrap_or_else(PoisonError::into_inner);
     if lacked_at().is_none_or(|at| at.elapsed() >= WITHOUT_SESSION_TIME) {
         let call = InSession(Call::PutInSession(put.clone(), lease, session));
@@ -99,7 +112,11 @@ async fn put_with_lease(
     Ok((Output { revision, outcome: Outcome::Put { prev_kv } }, attempts))
 }
 
-fn conclude(caller: &Caller, result: AttemptResult, session: IdleSession) -> Result<Output, Error> {
+fn conclude<T>(
+    caller: &Caller,
+    result: AttemptResult<T>,
+    session: IdleSession,
+) -> Result<T, Error> {
     let (output, attempts) = match result {
         // No attempt can have an effect, so the session can carry the next write.
         Err(
@@ -114,14 +131,10 @@ fn conclude(caller: &Caller, result: AttemptResult, session: IdleSession) -> Res
         }
         result => result?,
     };
-    if let Outcome::Refused(refusal) = &output.outcome
-        && refusal.ends_session()
-    {
-        return Err(match attempts {
-            Attempts::Single => Error::Refused(*refusal),
-            Attempts::Repeated => Error::Unknown { reason: refusal.to_string() },
-        });
-    }
+    let output = output.map_err(|refusal| match attempts {
+        Attempts::Single => Error::Refused(refusal),
+        Attempts::Repeated => Error::Unknown { reason: refusal.to_string() },
+    })?;
     caller.return_session(session);
     Ok(output)
 }

@@ -23,7 +23,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 type Pending<'a> = Pin<Box<dyn Future<Output = Result<ResponseBody, Error>> + Send + 'a>>;
 
 /// What carries the requests of a [`SnapshotDownload`] to a node: its native port, or its etcd port.
-#[doc(hidden)]
 pub trait SnapshotTransport: Send + Sync {
     /// Sends a request that may wait for the node's disk.
     fn request<'a>(&'a self, endpoint: &'a str, body: RequestBody) -> Pending<'a>;
@@ -57,7 +56,6 @@ pub struct SnapshotDownload {
 
 impl SnapshotDownload {
     /// Captures the state of the node at an endpoint.
-    #[doc(hidden)]
     pub async fn begin(
         transport: Arc<dyn SnapshotTransport>,
         endpoint: &str,

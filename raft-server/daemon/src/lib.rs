@@ -18,23 +18,13 @@
 //! # }
 //! ```
 
-#[doc(hidden)]
-pub mod certificates;
-pub mod config;
-#[doc(hidden)]
-pub mod data;
-mod http;
 pub mod loopback;
-#[doc(hidden)]
-pub mod overview;
-#[doc(hidden)]
-pub mod process;
-#[doc(hidden)]
+pub mod member_directory;
+pub mod metrics;
 pub mod server;
-#[doc(hidden)]
-pub mod telemetry;
-#[doc(hidden)]
-pub mod terminal;
+mod telemetry;
 
-pub use process::exit::Failure;
-pub use server::{AdjustPort, Connect, Data, Environment, Server, start};
+pub use raft_server_operations::config;
+pub use raft_server_operations::process::exit::Failure;
+pub use raft_server_operations::server::Connect;
+pub use server::{AdjustPort, Data, Environment, Server, start};

@@ -123,7 +123,6 @@ impl Connection {
     }
 
     /// The HTTP/2 connection, for requests other than gRPC.
-    #[doc(hidden)]
     pub fn http2(&self) -> SendRequest<Bytes> {
         self.sender.clone()
     }

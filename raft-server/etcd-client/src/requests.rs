@@ -28,13 +28,11 @@ pub fn encode(messages: &[impl Message]) -> Bytes {
 
 impl RangeRequest {
     /// Whether its order is another than that of the keys.
-    #[doc(hidden)]
     pub fn is_sorted(&self) -> bool {
         self.sort_target() != SortTarget::Key || self.sort_order() == SortOrder::Descend
     }
 
     /// Whether it selects keys by their revisions.
-    #[doc(hidden)]
     pub fn has_filters(&self) -> bool {
         let mods = [self.min_mod_revision, self.max_mod_revision];
         mods != [0, 0] || [self.min_create_revision, self.max_create_revision] != [0, 0]
@@ -43,13 +41,11 @@ impl RangeRequest {
 
 impl TxnRequest {
     /// The operations of both branches.
-    #[doc(hidden)]
     pub fn ops(&self) -> impl Iterator<Item = &Request> {
         self.success.iter().chain(&self.failure).filter_map(|op| op.request.as_ref())
     }
 
     /// Whether an operation of any branch, nested ones included, has a property.
-    #[doc(hidden)]
     pub fn any(&self, has: &dyn Fn(&Request) -> bool) -> bool {
         self.ops().any(|op| has(op) || matches!(op, Request::RequestTxn(nested) if nested.any(has)))
     }

@@ -70,7 +70,6 @@ mod start;
 mod supervisor;
 mod threads;
 mod unpoisoned;
-#[doc(hidden)]
 pub mod watch;
 
 pub use builder::GroupHostBuilder;

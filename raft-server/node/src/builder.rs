@@ -353,7 +353,6 @@ impl NodeBuilder {
     }
 
     /// Makes the node one of the groups of a host.
-    #[doc(hidden)]
     #[must_use]
     pub fn hosted(mut self, hosting: Hosting) -> Self {
         let Hosting { log, pool, schedule } = hosting;

@@ -82,7 +82,6 @@ mod handle;
 mod history;
 mod history_options;
 mod host;
-#[doc(hidden)]
 pub mod hosted;
 mod inbox;
 mod life;

@@ -14,9 +14,9 @@ use serde::de::DeserializeOwned;
 use crate::commands::{Command, KeyRange, Limits, Output, Query, QueryResult};
 use crate::wire::samples::{requests, responses};
 use crate::wire::{
-    Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response, ResponseBody,
-    SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible, read_shared_message,
-    write_frame,
+    AnyRequest, Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response,
+    ResponseBody, SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible,
+    read_shared_message, write_frame,
 };
 
 /// The name of a function, the function, and valid inputs.
@@ -63,8 +63,10 @@ fn calls() -> Vec<Vec<u8>> {
 
 /// A node checks the limits of each command and read.
 fn request(bytes: &[u8]) {
-    let Ok(request) = read_shared_message::<Request>(&Bytes::copy_from_slice(bytes)) else {
-        return;
+    let request = match AnyRequest::read(&Bytes::copy_from_slice(bytes)) {
+        Ok(AnyRequest::Native(request)) => request,
+        Ok(AnyRequest::Typed(_, request)) => return survives(request),
+        Err(_) => return,
     };
     if let RequestBody::Command(command) = &request.body {
         let _ = Limits::default().check(command, bytes.len());

@@ -25,6 +25,8 @@ pub mod commands;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
 pub mod host_names;
+pub mod program_name;
+pub mod roles;
 pub mod settings;
 pub mod space;
 pub mod wire;

@@ -33,4 +33,5 @@
 pub mod etcd_port;
 pub mod native_port;
 pub mod service;
-pub mod timing;
+
+pub use raft_server_port::timing;

@@ -72,7 +72,6 @@ impl From<DamagedRecord> for OperationError {
 
 /// As [`OperationError`], for the operations of etcd's API.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum CallError {
     Refused(Error),
     Failed(ReadError),

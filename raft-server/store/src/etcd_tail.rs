@@ -96,7 +96,6 @@ impl KvStateMachine {
     ///
     /// # Errors
     /// When the disk fails, or it is not certain what etcd does with an entry.
-    #[doc(hidden)]
     pub fn replay_etcd(
         &mut self,
         alarms: &[AlarmMember],

@@ -154,7 +154,9 @@ fn rights_to_a_lease_are_checked_without_passing_its_former_keys() {
         let kept: Vec<_> = (0..rng.u8(..3)).map(|_| rng.char('a'..='e')).collect();
         kept.iter().for_each(|prefix| attach(&mut store, format!("{prefix}x")));
         let (clients, write) = (vec![Role::EVERYONE.into()], vec!["b".into(), "d".into()]);
-        let access = Access::of_roles(vec![Role { clients, write, ..Role::default() }]);
+        let mut role = Role::default();
+        (role.clients, role.write) = (clients, write);
+        let access = Access::of_roles(vec![role]);
         let grants =
             access.grants(&PeerIdentity::Client { cluster: ClusterId(7), name: "a".into() });
         let (verdict, steps) = steps(|| store.reader().permit_lease(1, &grants));

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use prost::encoding::{bytes as bytes_field, uint64};
-use raft_server_daemon::data::node_record::NodeRecord;
+use raft_server_operations::data::node_record::NodeRecord;
 use raft_transport_quic::tls::issuer::Template;
 use serde_json::{Value, json};
 

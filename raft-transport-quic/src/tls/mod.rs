@@ -27,7 +27,6 @@ mod holder;
 mod identity;
 mod in_memory;
 #[cfg(feature = "issuer")]
-#[doc(hidden)]
 pub mod issuer;
 mod loaded;
 mod loader;

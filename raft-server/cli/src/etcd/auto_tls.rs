@@ -4,14 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use raft_server_daemon::certificates::second_library::OpenSsl;
-use raft_server_daemon::data::ownership::KeptOwner;
-use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_operations::certificates::second_library::OpenSsl;
+use raft_server_operations::data::ownership::KeptOwner;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_program::new_files::{NewFiles, PRIVATE, PUBLIC};
 use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{TcpFiles, TcpLoader};
 use time::{Duration, OffsetDateTime};
-
-use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
 
 /// A certificate that no authority has issued.
 #[derive(Debug)]

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use raft_server_daemon::config::{self, Config, Settings, Warning};
-use raft_server_daemon::data::member_directory::ETCD_DATABASE;
-use raft_server_daemon::process::exit::{Cause, Exit, Failure};
-use raft_server_daemon::process::supervisor::Readiness;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_daemon::member_directory::ETCD_DATABASE;
+use raft_server_operations::config::{self, Config, Settings, Warning};
+use raft_server_operations::process::exit::{Cause, Exit, Failure};
+use raft_server_operations::process::supervisor::Readiness;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::{serve, variables};
 
 use super::directory::{Directory, DirectoryFlags, Prepared};
 use super::given::Given;
@@ -17,7 +18,6 @@ use super::place::{Initial, Place};
 use super::translate::{Translated, translate};
 use super::{copies, joining, reference, removal, yaml};
 use crate::output::print_text;
-use crate::{serve, variables};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::cli::etcd";
@@ -94,17 +94,23 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
     // After `etcdctl member update` neither the flag nor the data directory says where the member is.
     let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
     let warnings = warnings.map(ToString::to_string);
-    serve::run_node(config, Readiness::Serving, notes.into_iter().chain(warnings), |node| {
-        let database = path.join(ETCD_DATABASE);
-        if database.exists() {
-            tracing::info!(
-                target: TARGET,
-                "{} has none of this node's writes, so a copy of it is no backup: use `etcdctl snapshot save`",
-                database.display()
-            );
-        }
-        removal::wait(node)
-    })?;
+    serve::run_node(
+        crate::product::KeyValueServer,
+        config,
+        Readiness::Serving,
+        notes.into_iter().chain(warnings),
+        |node| {
+            let database = path.join(ETCD_DATABASE);
+            if database.exists() {
+                tracing::info!(
+                    target: TARGET,
+                    "{} has none of this node's writes, so a copy of it is no backup: use `etcdctl snapshot save`",
+                    database.display()
+                );
+            }
+            removal::wait(node)
+        },
+    )?;
     copies::after_stop(path);
     Ok(())
 }

@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-use raft_server_daemon::data::member_directory::{
+use raft_server_daemon::member_directory::{
     MemberDirectory, RUN, SNAP_MARK, read_mark, read_run, read_snap_mark, write_run,
 };
-use raft_server_daemon::data::node_record::NodeRecord;
-use raft_server_daemon::data::ownership::KeptOwner;
-use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::superseded::{self, StoppedNode};
+use raft_server_operations::data::node_record::NodeRecord;
+use raft_server_operations::data::ownership::KeptOwner;
+use raft_server_operations::process::exit::{Exit, Failure};
 
 /// The mark of the node, if `member` has it.
 pub(super) fn own_mark(data_dir: &Path, record: &NodeRecord) -> Option<u64> {
@@ -36,7 +36,10 @@ pub(super) fn next_run(data_dir: &Path, record: &NodeRecord) -> Result<u64, Fail
 pub(super) fn check_snap(data_dir: &Path, record: &NodeRecord) -> Result<(), Failure> {
     let Some(mark) = own_mark(data_dir, record).filter(|_| record.run > 0) else { return Ok(()) };
     let Some(other) = read_snap_mark(data_dir)?.filter(|it| *it != mark) else { return Ok(()) };
-    let earlier = MemberDirectory { mark: Some(other), ..MemberDirectory::read(data_dir)? };
+    let earlier = MemberDirectory {
+        mark: Some(other),
+        ..raft_server_daemon::member_directory::read_member(data_dir)?
+    };
     let way_back = match superseded::find(data_dir, &earlier) {
         Some(_) => format!("To bring that node back, copy {SNAP_MARK} to member/raft-server"),
         None => format!("That node is not here. To go back to its snapshot, delete {SNAP_MARK}"),

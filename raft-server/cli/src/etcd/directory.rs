@@ -4,22 +4,23 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_server_daemon::config::{Config, Settings};
-use raft_server_daemon::data::member_directory::{
+use raft_server_daemon::member_directory::{
     ETCD_DATABASE, ETCD_LOG, MemberDirectory, SNAP_MARK, read_snap_mark, remove_mark, write_mark,
     write_snap_mark,
 };
-use raft_server_daemon::data::node_record::NodeRecord;
-use raft_server_daemon::data::ownership::KeptOwner;
-use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::import_member;
 use raft_server_daemon::server::superseded::{self, StoppedNode};
-use raft_server_daemon::server::{import_member, open_failure, wait_until_closed};
+use raft_server_operations::config::{Config, Settings};
+use raft_server_operations::data::node_record::NodeRecord;
+use raft_server_operations::data::ownership::KeptOwner;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::{open_failure, wait_until_closed};
+use raft_server_program::recover::continue_alone;
 
 use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
 use super::place::{Initial, Place, address_of};
 use super::{copies, election, joining};
-use crate::recover::continue_alone;
 
 /// The time limit for the stores to close, before the node opens them.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
@@ -89,7 +90,7 @@ impl Directory<'_> {
             copies::check_snap(self.path, record)?;
             self.unmark_new_restore(record)?;
         }
-        match (MemberDirectory::read(self.path), &record) {
+        match (raft_server_daemon::member_directory::read_member(self.path), &record) {
             (Ok(found), Some(record)) if self.keeps(record, &found)? => {
                 if let Some(place) = self.give_way(&found)? {
                     return Ok(Prepared::Joining(place));
@@ -351,7 +352,11 @@ impl Directory<'_> {
             return Ok(());
         }
         if is_forced && record.is_ready() {
-            let is_changed = continue_alone(self.path, address_of(&self.initial.advertised))?;
+            let is_changed = continue_alone(
+                &raft_server_daemon::server::KvStorage,
+                self.path,
+                address_of(&self.initial.advertised),
+            )?;
             wait_until_closed(self.path, CLOSING_TIME_MAX);
             if is_changed {
                 self.notes.push(FORCED.to_owned());

@@ -13,11 +13,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use raft_server_daemon::config::Config;
-use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::{Gathering, etcd_ids};
-use raft_server_daemon::terminal::printable::printable;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_daemon::server::Gathering;
+use raft_server_operations::config::Config;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::etcd_ids;
+use raft_server_operations::terminal::printable::printable;
+use raft_server_operations::terminal::stderr::note;
 use raft_transport_quic::{ClusterMembers, MembersError};
 use serde::{Deserialize, Serialize};
 
@@ -275,8 +276,8 @@ fn unusable(data_dir: &Path, error: &io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use raft_core::ClusterId;
-    use raft_server_daemon::config;
     use raft_server_daemon::loopback::ports::LoopbackPorts;
+    use raft_server_operations::config;
 
     use super::*;
 

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_server_daemon::config::Config;
-use raft_server_daemon::data::member_directory::{ETCD_DATABASE, ETCD_LOG};
-use raft_server_daemon::data::node_record::{NodeRecord, fingerprint_of};
-use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::server::etcd_ids::{continued, forced, last_of};
-use raft_server_daemon::server::{LOG_DIRECTORY, MemberData};
+use raft_server_daemon::member_directory::{ETCD_DATABASE, ETCD_LOG};
+use raft_server_daemon::server::MemberData;
+use raft_server_operations::config::Config;
+use raft_server_operations::data::node_record::{NodeRecord, fingerprint_of};
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::LOG_DIRECTORY;
+use raft_server_operations::server::etcd_ids::{continued, forced, last_of};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
 
 use super::election::{Election, Outcome, Rank, Statement, Winner};

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use raft_core::Identity;
-use raft_server_daemon::config::Settings;
-use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::process::supervisor;
 use raft_server_daemon::server::ask_for_members;
 use raft_server_node::has_other_token;
+use raft_server_operations::config::Settings;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::process::supervisor;
 use raft_transport_quic::ClusterMembers;
 
 use super::election::Statement;

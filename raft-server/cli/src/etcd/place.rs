@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 
 use raft_core::ClusterId;
-use raft_server_daemon::config::{Member, Members, Settings};
-use raft_server_daemon::data::node_record::NodeRecord;
+use raft_server_operations::config::{Member, Members, Settings};
+use raft_server_operations::data::node_record::NodeRecord;
 use ring::digest::{Context, SHA256};
 
 use super::url::Url;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_server_daemon::config::{
+use raft_server_operations::config::{
     ETCD_REQUEST_BYTES_MAX, ETCD_STREAMS_MAX, ETCD_TXN_OPERATIONS_MAX,
 };
 use rustix::net::sockopt::ipv6_v6only;
@@ -434,7 +434,7 @@ mod tests {
     /// A row that says "honoured" needs code that takes the flag, and one that names a setting needs that setting.
     #[test]
     fn every_row_of_the_table_is_implemented() {
-        let reference = raft_server_daemon::config::reference();
+        let reference = raft_server_operations::config::reference();
         let of_command =
             ["config-file", "version", "feature-gates", "force-new-cluster", "wal-dir"];
         for flag in table::all().filter(|flag| !of_command.contains(&flag.name)) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_server_daemon::config::Settings;
+use raft_server_operations::config::Settings;
 use toml::{Table, Value};
 
 /// Settings as a configuration file has them.

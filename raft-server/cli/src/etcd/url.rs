@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use raft_server_daemon::config::check_advertised;
+use raft_server_operations::config::check_advertised;
 
 /// `http://HOST:PORT` or `https://HOST:PORT`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_server_daemon::config::saved_text;
+use raft_server_operations::config::saved_text;
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 use super::flag::{Flag, Kind};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_operations::process::exit::{Exit, Failure};
 
 use super::client::Client;
 use super::endpoints::{Endpoints, Url};

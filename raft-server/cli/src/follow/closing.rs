@@ -3,7 +3,7 @@
 //! The users of the source come from a snapshot, which takes time and needs a login. Those that the new cluster has
 //! may be out of date, or lack `root`. So it gets its own users, with which the command delivers the others.
 
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::follow::Users;
 use raft_server_store::etcd_types::follow::step::Action;

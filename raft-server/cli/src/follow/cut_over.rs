@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use raft_server_daemon::terminal::stderr::note;
 use raft_server_etcd_client::methods::ALARM;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmType};

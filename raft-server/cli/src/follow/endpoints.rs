@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
-use raft_server_daemon::certificates::second_library::OpenSsl;
-use raft_server_daemon::terminal::printable::one_line;
 use raft_server_etcd_client::{Connection, Error, Options};
+use raft_server_operations::certificates::second_library::OpenSsl;
+use raft_server_operations::terminal::printable::one_line;
 use raft_transport_quic::tls::tcp_client_config;
 use rustls::CertificateError;
 use rustls_pki_types::ServerName;

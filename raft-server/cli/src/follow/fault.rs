@@ -3,9 +3,9 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::terminal::stderr::note;
 use raft_server_etcd_client::Error as CallError;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::sleep;
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_URL_SAFE, Engine};
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::stderr::note;
 use ring::rand::{SystemRandom, generate};
 use rustix::process::geteuid;
 

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use prost::Message;
-use raft_server_daemon::terminal::stderr::note;
 use raft_server_etcd_client::methods::WATCH;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::etcd_types::STEP_BYTES_MAX;
 use raft_server_store::etcd_types::etcd::watch_request::Request;
 use raft_server_store::etcd_types::etcd::{WatchCreateRequest, WatchRequest, WatchResponse};

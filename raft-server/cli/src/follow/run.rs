@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use raft_server_daemon::process::exit::{Exit, Failure};
-use raft_server_daemon::process::signals::Signals;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::process::signals::Signals;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::etcd_types::Error;
 use serde_json::json;
 use tokio::time::{sleep, timeout};

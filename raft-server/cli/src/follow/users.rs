@@ -6,10 +6,10 @@ use std::io::Write;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use raft_server_daemon::terminal::stderr::note;
 use raft_server_etcd_client::methods::{
     AUTH_STATUS, AUTHENTICATE, ROLE_GET, ROLE_LIST, SNAPSHOT, USER_GET, USER_LIST,
 };
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::EtcdSnapshot;
 use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::Error;

@@ -4,14 +4,14 @@ use std::io;
 use std::time::Duration;
 
 use raft_server_client::Lock;
+use raft_server_program::output::stdout::{json_line, write, write_to_reader};
+use raft_server_program::output::{Format, escaped};
 use raft_server_protocol::commands::{KeyValue, Projection};
 use raft_server_protocol::wire::{Event, EventKind, LeaseId};
 use serde_json::{Map, Value, json};
 
 use super::json::{insert_bytes, key_value};
-use super::printer::{Format, Printer};
-use super::stdout::{json_line, write, write_to_reader};
-use super::text::escaped;
+use super::printer::Printer;
 
 impl Printer {
     /// Prints a line for each event. Returns whether somebody reads them.

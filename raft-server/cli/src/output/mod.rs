@@ -1,27 +1,9 @@
-//! Results of commands on stdout. No other module of this program writes there; `clap` prints help
-//! texts and the version.
+//! The results of requests about keys, leases and locks on stdout.
 
 mod coordination;
-mod expiries;
-mod explanation;
 mod json;
-mod log_level;
 mod printer;
-mod recordings;
-mod screen;
-mod settings;
-mod status_watch;
-mod stdout;
-mod stores;
-mod tcp_use;
 mod text;
-mod top;
 
-pub(crate) use expiries::Expiries;
-pub(crate) use printer::{Format, Printer};
-pub(crate) use screen::Screen;
-pub(crate) use stdout::{print_json, print_text, show, written};
-pub(crate) use stores::Stores;
-pub(crate) use tcp_use::TcpUse;
-pub(crate) use text::{size, table};
-pub(crate) use top::top_frame;
+pub(crate) use printer::{Printer, connect};
+pub(crate) use raft_server_program::output::{Format, print_json, print_text, size, table};

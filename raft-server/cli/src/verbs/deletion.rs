@@ -1,7 +1,7 @@
 //! `del` of a range that may be too large for one command.
 
 use raft_server_client::{Client, Error, Revisioned};
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_protocol::commands::{DeleteRange, Deleted, KeyRange, Revision, StoreRefusal};
 
 /// Deleted keys between two reports of the progress.

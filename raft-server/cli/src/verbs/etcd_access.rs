@@ -2,36 +2,13 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
 use raft_server_etcd_client::messages::AuthenticateRequest;
+use raft_server_program::verbs::{LoginArgs, Named};
 
 use crate::follow::{Endpoints, Url};
 
 /// The endpoint that etcdctl uses if none is given.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
-
-/// The user of a command at an etcd port.
-#[derive(Args, Default, Debug)]
-#[command(
-    next_help_heading = "Connection to an etcd port (--endpoints URLS, or ETCDCTL_ENDPOINTS)"
-)]
-pub(crate) struct LoginArgs {
-    /// The user, as for etcdctl [default: ETCDCTL_USER]
-    #[arg(long, value_name = "NAME[:PASSWORD]")]
-    user: Option<String>,
-    /// The user's password [default: ETCDCTL_PASSWORD]
-    #[arg(long, value_name = "PASSWORD")]
-    password: Option<String>,
-}
-
-/// What the flags and the `RAFT_*` variables name.
-#[derive(Default, Debug)]
-pub(super) struct Named {
-    pub(super) endpoints: Vec<String>,
-    pub(super) cacert: Option<PathBuf>,
-    pub(super) cert: Option<PathBuf>,
-    pub(super) key: Option<PathBuf>,
-}
 
 /// How a command reaches the etcd ports of a cluster.
 pub(super) struct EtcdAccess {
@@ -40,36 +17,6 @@ pub(super) struct EtcdAccess {
     pub(super) has_tls: bool,
     pub(super) dialler: Endpoints,
     pub(super) login: Option<AuthenticateRequest>,
-}
-
-impl LoginArgs {
-    pub(super) const fn is_given(&self) -> bool {
-        self.user.is_some() || self.password.is_some()
-    }
-
-    /// With a separate password, a colon is part of the name. No message shows the name, which may contain a password.
-    fn login(
-        &self,
-        variable: &impl Fn(&str) -> Option<String>,
-    ) -> Result<Option<AuthenticateRequest>, String> {
-        let Some(user) = self.user.clone().or_else(|| variable("ETCDCTL_USER")) else {
-            return match self.password {
-                Some(_) => Err("--password needs --user or ETCDCTL_USER".to_owned()),
-                None => Ok(None),
-            };
-        };
-        let password = self.password.clone().or_else(|| variable("ETCDCTL_PASSWORD"));
-        let (name, password) = match (password, user.split_once(':')) {
-            (Some(password), _) => (user.clone(), password),
-            (None, Some((name, password))) => (name.to_owned(), password.to_owned()),
-            (None, None) => {
-                let text = "the user has no password: write --user NAME:PASSWORD, or set --password \
-                            or ETCDCTL_PASSWORD";
-                return Err(text.to_owned());
-            }
-        };
-        Ok(Some(AuthenticateRequest { name, password }))
-    }
 }
 
 impl EtcdAccess {
@@ -93,7 +40,7 @@ impl EtcdAccess {
                 *file = variable(&format!("ETCDCTL_{name}")).map(PathBuf::from);
             }
         }
-        let login = login.login(variable)?;
+        let login = login_of(login, variable)?;
         if endpoints.is_empty() {
             if cacert.is_none() && login.is_none() {
                 return Ok(None);
@@ -135,6 +82,30 @@ fn asks_for_tls(variable: &impl Fn(&str) -> Option<String>) -> bool {
 fn url(text: &str, scheme: &str) -> Result<Url, String> {
     let whole = if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") };
     whole.parse().map_err(|form| format!("`{text}` is not the URL of an etcd port: {form}"))
+}
+
+/// With a separate password, a colon is part of the name. No message shows the name, which may contain a password.
+fn login_of(
+    args: &LoginArgs,
+    variable: &impl Fn(&str) -> Option<String>,
+) -> Result<Option<AuthenticateRequest>, String> {
+    let Some(user) = args.user.clone().or_else(|| variable("ETCDCTL_USER")) else {
+        return match args.password {
+            Some(_) => Err("--password needs --user or ETCDCTL_USER".to_owned()),
+            None => Ok(None),
+        };
+    };
+    let password = args.password.clone().or_else(|| variable("ETCDCTL_PASSWORD"));
+    let (name, password) = match (password, user.split_once(':')) {
+        (Some(password), _) => (user.clone(), password),
+        (None, Some((name, password))) => (name.to_owned(), password.to_owned()),
+        (None, None) => {
+            let text = "the user has no password: write --user NAME:PASSWORD, or set --password \
+                            or ETCDCTL_PASSWORD";
+            return Err(text.to_owned());
+        }
+    };
+    Ok(Some(AuthenticateRequest { name, password }))
 }
 
 #[cfg(test)]

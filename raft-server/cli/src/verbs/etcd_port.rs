@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use raft_server_client::{Error, SnapshotTransport};
 use raft_server_etcd_client::methods::{AUTHENTICATE, Method};
 use raft_server_etcd_client::{Code, Connection, Error as CallError};
+use raft_server_program::verbs::{EtcdAdmin, LoginArgs, Named, Pending};
 use raft_server_protocol::wire::{
     FrameError, RecordedMoment, RequestBody, ResponseBody, read_message, write_message,
 };
@@ -40,35 +41,9 @@ pub(super) struct EtcdPorts {
 }
 
 impl EtcdPorts {
-    pub(super) const fn new(access: EtcdAccess, timeout: Option<Duration>) -> Self {
-        Self { access, timeout, connections: Mutex::new(BTreeMap::new()) }
-    }
-
-    /// Sends a request that does not wait for the disk.
-    pub(super) async fn report(&self, url: &str, body: RequestBody) -> Result<ResponseBody, Error> {
-        self.request_within(url, body, self.timeout.unwrap_or(TIME_MAX)).await
-    }
-
-    /// The figures of a member in JSON.
-    pub(super) async fn overview(&self, url: &str) -> Result<Vec<u8>, Error> {
-        self.call(url, OVERVIEW, Vec::new(), self.timeout.unwrap_or(TIME_MAX)).await
-    }
-
-    pub(super) async fn recording(
-        &self,
-        url: &str,
-        moment: RecordedMoment,
-    ) -> Result<Vec<u8>, Error> {
+    async fn read_recording(&self, url: &str, moment: RecordedMoment) -> Result<Vec<u8>, Error> {
         let request = write_message(&moment).map_err(malformed)?;
         self.call(url, RECORDING, request, self.time_max()).await
-    }
-
-    /// The URL to use among a member's client URLs, which are separated by commas.
-    pub(super) fn choose(&self, urls: &str) -> Option<String> {
-        let urls = || urls.split(',').map(|url| url.trim_end_matches('/'));
-        let given = urls().find(|url| self.access.urls.iter().any(|given| given == url));
-        let usable = || urls().find(|url| self.usable(url).is_some());
-        given.or_else(usable).or_else(|| urls().next()).map(str::to_owned)
     }
 
     /// A member that advertises a URL without TLS must not get a password that was meant for TLS.
@@ -234,9 +209,46 @@ fn malformed(error: FrameError) -> Error {
     Error::Protocol(error.to_string())
 }
 
+pub(crate) fn open(
+    named: Named,
+    login: &LoginArgs,
+    timeout: Option<Duration>,
+) -> Result<Option<Arc<dyn EtcdAdmin>>, String> {
+    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let Some(access) = EtcdAccess::of(named, login, &variable)? else { return Ok(None) };
+    Ok(Some(Arc::new(EtcdPorts { access, timeout, connections: Mutex::default() })))
+}
+
+impl EtcdAdmin for EtcdPorts {
+    /// A password is not sent without TLS to a URL that the user has not named.
+    fn urls(&self) -> (Vec<String>, bool) {
+        (self.access.urls.clone(), self.access.login.is_some() && !self.access.has_tls)
+    }
+
+    /// The URL to use among a member's client URLs, which are separated by commas.
+    fn choose(&self, urls: &str) -> Option<String> {
+        let urls = || urls.split(',').map(|url| url.trim_end_matches('/'));
+        let given = urls().find(|url| self.access.urls.iter().any(|given| given == url));
+        let usable = || urls().find(|url| self.usable(url).is_some());
+        given.or_else(usable).or_else(|| urls().next()).map(str::to_owned)
+    }
+
+    fn report<'a>(&'a self, url: &'a str, body: RequestBody) -> Pending<'a, ResponseBody> {
+        Box::pin(self.request_within(url, body, self.timeout.unwrap_or(TIME_MAX)))
+    }
+
+    fn overview<'a>(&'a self, url: &'a str) -> Pending<'a, Vec<u8>> {
+        Box::pin(self.call(url, OVERVIEW, Vec::new(), self.timeout.unwrap_or(TIME_MAX)))
+    }
+
+    fn recording<'a>(&'a self, url: &'a str, moment: RecordedMoment) -> Pending<'a, Vec<u8>> {
+        Box::pin(self.read_recording(url, moment))
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::etcd_access::{LoginArgs, Named};
+
     use super::*;
 
     /// The command sends the user's password to each URL that it uses.
@@ -245,7 +257,7 @@ mod tests {
         let named = Named { endpoints: vec!["a:1".to_owned()], ..Named::default() };
         let access = EtcdAccess::of(named, &LoginArgs::default(), &|_: &str| None);
         let access = EtcdAccess { has_tls: true, ..access.unwrap().unwrap() };
-        let ports = EtcdPorts::new(access, None);
+        let ports = EtcdPorts { access, timeout: None, connections: Mutex::default() };
         assert_eq!(ports.choose("unix://b:1,http://b:2,https://b:3/").unwrap(), "https://b:3");
         assert_eq!(ports.choose("http://b:2").unwrap(), "http://b:2");
         assert!(ports.usable("http://b:2").is_none());

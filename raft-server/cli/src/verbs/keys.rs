@@ -7,21 +7,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use raft_server_client::{Client, Error, Read, Revisioned};
-use raft_server_daemon::config::Span;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::config::Span;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::verbs::{ClusterArgs, Ended, VerbError, repeat};
 use raft_server_protocol::commands::{
     DeleteRange, KeyRange, Limits, Projection, Put, RangeRequest, RangeResult, Revision,
     StoreRefusal,
 };
 use raft_server_protocol::wire::{Consistency, LeaseId};
 
-use super::cluster_args::ClusterArgs;
 use super::deletion;
 use super::leases::lease_id;
-use super::outcome::{Ended, VerbError};
-use super::repeat::repeat;
 use super::stdin::{self, Wanted};
-use crate::output::Format;
+use crate::output::{Format, connect};
 
 #[derive(Args, Debug)]
 pub(crate) struct PutArgs {
@@ -144,7 +142,7 @@ pub(crate) async fn put(args: PutArgs) -> Result<Ended, VerbError> {
             remedy: "split it over several keys",
         })?),
     };
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let put = Put { key: bytes(args.key), value, prev_kv: args.prev };
     let Revisioned { revision, value } = match args.lease {
         Some(lease) => client.put_with_lease(put, lease).await?,
@@ -155,7 +153,7 @@ pub(crate) async fn put(args: PutArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn get(args: GetArgs) -> Result<Ended, VerbError> {
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let mut request = RangeRequest::new(KeyRange::Key(bytes(args.key)));
     request.revision = args.read.revision.map(Revision);
     let read = client.range(request, args.read.consistency()).await?;
@@ -171,7 +169,7 @@ pub(crate) async fn get(args: GetArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn del(args: DelArgs) -> Result<Ended, VerbError> {
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let range = selected(args.key, args.prefix, args.range_end)?;
     let Revisioned { revision, value } =
         deletion::delete(&client, DeleteRange { range, prev_kv: args.prev }).await?;
@@ -212,7 +210,7 @@ pub(crate) async fn range(args: RangeArgs) -> Result<Ended, VerbError> {
             "--output raw prints values, and --keys-only requests none: use --output json";
         return Err(VerbError::Usage(message.to_owned()));
     }
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let range = match (args.prefix, args.start, args.end) {
         (Some(prefix), start, _) => prefix_of(start, prefix)?,
         (None, Some(start), Some(end)) => KeyRange::Span { start: bytes(start), end: bytes(end) },
@@ -298,4 +296,19 @@ fn report(progress: &str) {
 /// The bytes of an argument.
 pub(super) fn bytes(text: OsString) -> Bytes {
     Bytes::from(text.into_vec())
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct CompactArgs {
+    /// Discard the versions that were superseded at or before this revision
+    revision: u64,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+pub(crate) async fn compact(args: CompactArgs) -> Result<Ended, VerbError> {
+    let (client, printer) = connect(&args.cluster)?;
+    let revision = client.compact(Revision(args.revision)).await?;
+    printer.compacted(revision).map_err(VerbError::Print)?;
+    Ok(Ended::Done)
 }

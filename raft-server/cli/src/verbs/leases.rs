@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::duration_args::seconds_or_time;
+use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
 use raft_server_protocol::wire::LeaseId;
 
-use super::cluster_args::ClusterArgs;
-use super::outcome::{Ended, VerbError};
-use crate::duration_args::seconds_or_time;
+use crate::output::connect;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LeaseCommand {
@@ -48,12 +48,12 @@ pub(crate) struct LeaseArgs {
 pub(crate) async fn run(command: LeaseCommand) -> Result<Ended, VerbError> {
     let printed = match command {
         LeaseCommand::Grant { time_to_live, cluster } => {
-            let (client, printer) = cluster.client()?;
+            let (client, printer) = connect(&cluster)?;
             let lease = client.grant(time_to_live).await?;
             printer.lease(lease.id, lease.time_to_live)
         }
         LeaseCommand::KeepAlive { lease: LeaseArgs { id, cluster }, once } => {
-            let (client, printer) = cluster.client()?;
+            let (client, printer) = connect(&cluster)?;
             let lease = client.renew(id).await?;
             printer.lease(id, lease.time_to_live).map_err(VerbError::Print)?;
             if once {
@@ -64,16 +64,16 @@ pub(crate) async fn run(command: LeaseCommand) -> Result<Ended, VerbError> {
             return Err(VerbError::Lost { what: "the lease", loss });
         }
         LeaseCommand::Show(LeaseArgs { id, cluster }) => {
-            let (client, printer) = cluster.client()?;
+            let (client, printer) = connect(&cluster)?;
             printer.time_left(id, client.time_left(id).await?)
         }
         LeaseCommand::Revoke(LeaseArgs { id, cluster }) => {
-            let (client, printer) = cluster.client()?;
+            let (client, printer) = connect(&cluster)?;
             client.revoke(id).await?;
             printer.revoked(id)
         }
         LeaseCommand::List(cluster) => {
-            let (client, printer) = cluster.client()?;
+            let (client, printer) = connect(&cluster)?;
             printer.leases(&client.leases().await?)
         }
     };

@@ -8,18 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use raft_server_client::{Client, Error, Lease, Lock};
-use raft_server_daemon::process::signals::Signals;
-use raft_server_daemon::terminal::printable::printable;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::process::signals::Signals;
+use raft_server_operations::terminal::printable::printable;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::duration_args::seconds_or_time;
+use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
 use tokio::time::timeout;
 
-use super::cluster_args::ClusterArgs;
 use super::keys::bytes;
 use super::leases::time_to_live;
 use super::locked_child::run_while_held;
-use super::outcome::{Ended, VerbError};
-use crate::duration_args::seconds_or_time;
-use crate::output::Printer;
+use crate::output::{Printer, connect};
 
 /// The part of `--help` that documents the exit codes of these commands.
 pub(crate) const HELP: &str = "\
@@ -84,7 +83,7 @@ pub(crate) async fn elect(args: ElectArgs) -> Result<Ended, VerbError> {
     if let Some(value) = args.value {
         return hold("the leadership", (name, bytes(value)), args.holding).await;
     }
-    let (client, printer) = args.holding.cluster.client()?;
+    let (client, printer) = connect(&args.holding.cluster)?;
     // An observer would wait for a cluster that cannot be reached.
     client.elected(&name).await?;
     let mut observer = client.observe(name);
@@ -98,7 +97,7 @@ async fn hold(
     holding: Holding,
 ) -> Result<Ended, VerbError> {
     let mut signals = Signals::install().map_err(VerbError::Runtime)?;
-    let (client, printer) = holding.cluster.client()?;
+    let (client, printer) = connect(&holding.cluster)?;
     let lease = client.grant(holding.ttl).await?;
     let acquired = tokio::select! {
         acquired = acquire(what, &client, contender, (lease, holding.wait)) => acquired,

@@ -6,12 +6,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 
 use raft_server_client::Lock;
-use raft_server_daemon::process::signals::Signals;
+use raft_server_operations::process::signals::Signals;
+use raft_server_program::verbs::{Ended, VerbError};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
-
-use super::outcome::{Ended, VerbError};
 
 /// Shells add this to the number of the signal that has ended a program.
 const SIGNALLED: i32 = 128;

@@ -1,36 +1,18 @@
-//! The commands that send requests to a cluster.
+//! The commands that are about keys, and the way to the etcd ports of a cluster.
 
-mod admin;
 mod bench;
-mod clients;
-mod cluster;
-mod cluster_args;
-mod connection;
 mod deletion;
-mod each_node;
 mod etcd_access;
 mod etcd_port;
 mod keys;
 mod leases;
 mod lock;
 mod locked_child;
-mod log_level;
-mod member_checks;
-mod members;
-mod outcome;
-mod record;
-mod repeat;
-mod settings;
-mod snapshot;
-mod status_watch;
-mod statuses;
 mod stdin;
-mod top;
 mod txn;
 mod verb;
 mod watch;
 
 pub(crate) use bench::{BenchArgs, bench};
-pub(crate) use outcome::EXIT_CODES;
-pub(crate) use snapshot::{SaveArgs, save};
-pub(crate) use verb::{Verb, exit_code};
+pub(crate) use etcd_port::open as open_etcd;
+pub(crate) use verb::Verb;

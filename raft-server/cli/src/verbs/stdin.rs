@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io::{IsTerminal, Read, Seek, stdin};
 use std::os::fd::AsFd;
 
-use raft_server_daemon::terminal::stderr::note;
-
-use super::outcome::VerbError;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::verbs::VerbError;
 
 /// What a command reads from standard input because an argument is missing.
 #[derive(Clone, Copy, Debug)]

@@ -1,17 +1,12 @@
-//! The commands that send requests, and their exit codes.
+//! The commands that are about keys.
 
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use raft_server_daemon::process::exit::Failure;
+use raft_server_operations::process::exit::Failure;
+use raft_server_program::verbs::{EXIT_CODES, Ended, VerbError, exit_code};
 
-use super::admin::AdminArgs;
-use super::cluster_args::ClusterArgs;
-use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{
-    clients, cluster, keys, leases, lock, log_level, members, record, settings, snapshot,
-    status_watch, top, txn, watch,
-};
+use super::{keys, leases, lock, txn, watch};
 
 /// A command that sends requests to a cluster.
 #[derive(Subcommand, Debug)]
@@ -45,37 +40,7 @@ pub(crate) enum Verb {
     Elect(lock::ElectArgs),
     /// Discard superseded versions up to a revision
     #[command(after_help = EXIT_CODES)]
-    Compact(cluster::CompactArgs),
-    /// Compact the log of each member now, whatever its settings keep
-    #[command(after_help = EXIT_CODES)]
-    CompactLog(ClusterArgs),
-    /// Save the state of a node to a file whose name contains the index (for etcd's tools, use `etcdctl snapshot save`)
-    #[command(after_help = EXIT_CODES)]
-    Backup(snapshot::BackupArgs),
-    /// Show the status of each member, or of the nodes that --endpoints names
-    #[command(after_help = EXIT_CODES)]
-    Status(status_watch::StatusArgs),
-    /// Show the figures of the dashboard, refreshed: roles, throughput, latency, lag, disks, events
-    #[command(after_help = EXIT_CODES)]
-    Top(top::TopArgs),
-    /// Show what each member waits for, and why: no leader, no commit, slow followers
-    #[command(after_help = EXIT_CODES)]
-    Explain(AdminArgs),
-    /// Show the filter of the log of each member, or change it for some time
-    #[command(after_help = EXIT_CODES)]
-    LogLevel(log_level::LogLevelArgs),
-    /// Collect what the flight recorders of the members have kept, to explain an election or a stall
-    #[command(subcommand, after_help = EXIT_CODES)]
-    Record(record::RecordCommand),
-    /// List and change the members of the cluster
-    #[command(after_help = EXIT_CODES)]
-    Members(Box<members::MembersArgs>),
-    /// Show and change the settings that the cluster replicates
-    #[command(after_help = EXIT_CODES)]
-    Settings(Box<settings::SettingsArgs>),
-    /// Transfer the leadership to another voter
-    #[command(after_help = EXIT_CODES)]
-    Transfer(cluster::TransferArgs),
+    Compact(keys::CompactArgs),
 }
 
 impl Verb {
@@ -95,43 +60,7 @@ impl Verb {
             Self::Lease(command) => leases::run(command).await,
             Self::Lock(args) => lock::lock(args).await,
             Self::Elect(args) => lock::elect(args).await,
-            Self::Compact(args) => cluster::compact(args).await,
-            Self::CompactLog(args) => cluster::compact_log(args).await,
-            Self::Backup(args) => snapshot::backup(args).await,
-            Self::Status(args) => match args.watch {
-                Some(interval) => status_watch::run(args.cluster, interval).await,
-                None => cluster::status(args.cluster).await,
-            },
-            Self::Top(args) => top::run(args).await,
-            Self::Explain(args) => cluster::explain(args).await,
-            Self::LogLevel(args) => log_level::run(args).await,
-            Self::Record(command) => record::run(command).await,
-            Self::Members(args) => members::run(*args).await,
-            Self::Settings(args) => settings::run(*args).await,
-            Self::Transfer(args) => cluster::transfer(args).await,
+            Self::Compact(args) => keys::compact(args).await,
         }
-    }
-}
-
-/// Runs a command on a runtime of its own.
-pub(crate) fn exit_code(
-    command: impl Future<Output = Result<Ended, VerbError>>,
-) -> Result<ExitCode, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let ended = runtime.map_err(VerbError::Runtime).and_then(|runtime| {
-        let ended = runtime.block_on(async {
-            let ended = command.await;
-            clients::close_all().await;
-            ended
-        });
-        // The result is complete, whatever another thread still waits for, such as a name server.
-        runtime.shutdown_background();
-        ended
-    });
-    match ended {
-        Ok(Ended::Done) => Ok(ExitCode::SUCCESS),
-        Ok(Ended::No) => Ok(ExitCode::from(3)),
-        Ok(Ended::Exited(code)) => Ok(ExitCode::from(code)),
-        Err(error) => Err(error.into()),
     }
 }

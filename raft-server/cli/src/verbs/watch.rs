@@ -4,14 +4,14 @@ use std::ffi::OsString;
 
 use clap::Args;
 use raft_server_client::Error;
-use raft_server_daemon::terminal::printable::printable;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::printable::printable;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::wire::WatchRequest;
 
-use super::cluster_args::ClusterArgs;
 use super::keys::selected;
-use super::outcome::{Ended, VerbError};
+use crate::output::connect;
 
 #[derive(Args, Debug)]
 pub(crate) struct WatchArgs {
@@ -39,7 +39,7 @@ pub(crate) struct WatchArgs {
 
 pub(crate) async fn run(args: WatchArgs) -> Result<Ended, VerbError> {
     let range = selected(args.key, args.prefix, args.range_end)?;
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let request = WatchRequest { range, from: args.revision.map(Revision), prev_kv: args.prev };
     let mut watch = client.watch(request).await?;
     note(format_args!("watching from revision {}", watch.next_revision()));

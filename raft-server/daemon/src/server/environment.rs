@@ -6,16 +6,14 @@ use std::sync::Arc;
 use raft_core::Identity;
 use raft_core::ports::{Inbox, Transport};
 use raft_server_node::NodeBuilder;
+use raft_server_operations::server::Connect;
+use raft_server_operations::telemetry::LogLevel;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::native_port::ClientApiConfig;
 use raft_server_store::KvReader;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
-use crate::telemetry::LogLevel;
-
-/// Starts a transport that passes the messages of the peers to this inbox.
-pub type Connect = Box<dyn FnOnce(Arc<dyn Inbox>) -> Arc<dyn Transport> + Send>;
 /// Changes the configuration of the native port.
 pub type AdjustPort = Box<dyn FnOnce(&mut ClientApiConfig) + Send>;
 

@@ -5,6 +5,15 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
+use raft_server_operations::certificates::certificate::Certificate;
+use raft_server_operations::certificates::lists::Lists;
+use raft_server_operations::certificates::port_certificate::PortCertificate;
+use raft_server_operations::certificates::renewal;
+use raft_server_operations::certificates::trust::TrustFiles;
+use raft_server_operations::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
+use raft_server_operations::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::terminal::printable::one_line;
 use raft_server_service::etcd_port::{EtcdApi, EtcdApiConfig, MetricsPage, Socket};
 use raft_server_service::native_port::ClientApiConfig;
 use raft_server_service::service::{Services, SignedTokens};
@@ -12,15 +21,7 @@ use raft_transport_quic::tls::{TcpFiles, TlsError};
 use rustix::net::sockopt::ipv6_v6only;
 use tokio::task::JoinSet;
 
-use crate::certificates::certificate::Certificate;
-use crate::certificates::lists::Lists;
-use crate::certificates::port_certificate::{self, PortCertificate, PortLoader};
-use crate::certificates::renewal;
-use crate::certificates::trust::TrustFiles;
-use crate::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
-use crate::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
-use crate::process::exit::{Exit, Failure};
-use crate::terminal::printable::one_line;
+use super::port_certificate::{self, PortLoader};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::etcd_port";

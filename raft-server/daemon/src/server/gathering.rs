@@ -7,6 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::ports::Inbox;
 use raft_core::{LogIndex, Message, NodeId};
+use raft_server_operations::config::Config;
+use raft_server_operations::data::node_record::first_membership;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::{joining, load_certificate, tcp_fallback};
 use raft_transport_quic::{
     ClusterMember, ClusterMembers, MembersError, MembersQuestion, QuicConfig, QuicTransport,
     TransportError, UdpNetwork,
@@ -15,12 +19,6 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-
-use super::start::load_certificate;
-use super::{joining, tcp_fallback};
-use crate::config::Config;
-use crate::data::node_record::first_membership;
-use crate::process::exit::{Exit, Failure};
 
 /// The pause between two questions at one address.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -6,19 +6,20 @@ use std::path::Path;
 use raft_core::ports::SnapshotSource;
 use raft_core::{LogId, Term};
 use raft_server_node::Origin;
+use raft_server_operations::config::Config;
+use raft_server_operations::data::node_record::imported_fingerprint;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::open_failure;
+use raft_server_operations::server::restore::{Beginning, check_empty, check_space, create};
+use raft_server_operations::terminal::progress::{Progress, Reached};
+use raft_server_operations::terminal::stderr::note;
 use raft_server_store::access::LOCKED;
 use raft_server_store::{
     EtcdDatabase, EtcdEntry, EtcdSnapshot, EtcdSnapshotError, ImportedSummary, KvStateMachine,
 };
 use raft_storage::data_directory;
 
-use super::failure::open_failure;
-use super::restore::{Beginning, check_empty, check_space, create, write};
-use crate::config::Config;
-use crate::data::node_record::imported_fingerprint;
-use crate::process::exit::{Exit, Failure};
-use crate::terminal::progress::{Progress, Reached};
-use crate::terminal::stderr::note;
+use super::storage::write;
 
 /// The directory in the draft in which the records are sorted.
 const SCRATCH_DIRECTORY: &str = "sorting";

@@ -1,19 +1,15 @@
-//! The question of a node that is to join a cluster, and the response of a member.
+//! The question of a node that is to join a cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use raft_server_node::NodeHandle;
+use raft_server_operations::certificates::identity::IdentityError;
+use raft_server_operations::certificates::second_library::OpenSsl;
+use raft_server_operations::certificates::self_signed;
+use raft_server_operations::config::{self, Settings};
+use raft_server_operations::process::exit::{Exit, Failure};
 use raft_transport_quic::tls::{PeerIdentity, TlsLoader};
-use raft_transport_quic::{
-    ClusterMember, ClusterMembers, MembersQuestion, QuicConfig, QuicTransport, TcpFallback,
-};
-
-use crate::certificates::identity::IdentityError;
-use crate::certificates::second_library::OpenSsl;
-use crate::certificates::self_signed;
-use crate::config::{self, Settings};
-use crate::process::exit::{Exit, Failure};
+use raft_transport_quic::{ClusterMembers, MembersQuestion, TcpFallback};
 
 /// Asks at these peer addresses (`HOST:PORT`) for the id and the members of their cluster, once and at all of them
 /// at the same time. Returns the response with the latest membership, after `time_max` at most.
@@ -50,23 +46,6 @@ pub async fn ask_for_members(
         question.network = question.network.with_tcp_fallback(TcpFallback::Off);
     }
     question.ask(addresses).await.map_err(|error| Failure::new(Exit::Failure, error))
-}
-
-/// The same question, as the transport with this configuration would dial.
-pub(super) fn question_of(quic: &QuicConfig) -> MembersQuestion {
-    let mut question = MembersQuestion::new(quic.tls.clone(), quic.peer_rules.clone());
-    question.from = Some(quic.listen.ip()).filter(|ip| !ip.is_unspecified());
-    question.network = quic.network.clone();
-    question
-}
-
-/// Lets the transport respond to that question with the membership in force.
-pub(super) fn list_members(node: &NodeHandle, transport: &QuicTransport) {
-    let in_force = node.membership();
-    transport.list_members_with(move || {
-        let in_force = in_force.borrow();
-        (in_force.version, ClusterMember::all_of(&in_force.membership))
-    });
 }
 
 #[cfg(test)]

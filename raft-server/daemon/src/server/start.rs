@@ -1,39 +1,61 @@
-//! Starts a node: the HTTP port first, then the data, the transport, the node and the client port.
+//! Starts a node with the key-value store and its two ports.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
-use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::Duration;
 
-use raft_core::ports::{PeerAddress, Transport};
-use raft_core::{FollowerProposals, Identity, NodeId};
-use raft_server_node::{NodeBuilder, NodeHandle, Origin};
-use raft_server_protocol::space::SpaceMonitor;
+use raft_core::FollowerProposals;
+use raft_server_node::NodeHandle;
+use raft_server_operations::certificates::key_sizes;
+use raft_server_operations::config::Config;
+use raft_server_operations::process::exit::Failure;
+use raft_server_operations::server::{
+    self, Directory, Prepared, Running, Surroundings, client_api_failure,
+};
+use raft_server_port::PortConfig;
 use raft_server_service::etcd_port::EtcdApi;
-use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server_service::native_port::{ClientApi, ClientApiConfig};
+use raft_server_store::access::Access;
 use raft_server_store::{COMMAND_RULES, KvReader, Version5};
-use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport};
-use tokio::task::JoinSet;
 
-use super::console::NodeConsole;
-use super::directory::Directory;
-use super::environment::{Connect, Data, Environment};
-use super::etcd_port::EtcdFiles;
-use super::failure::{client_api_failure, start_failure};
-use super::run::{Http, Server};
-use super::{etcd_port, insights, joining, tcp_fallback};
-use crate::certificates::port_certificate::PortCertificate;
-use crate::certificates::trust::TrustFiles;
-use crate::certificates::{identity, key_sizes, renewal, self_signed};
-use crate::config::Config;
-use crate::http::{About, HostGuard, HttpPort, RoundTrips, Watched, record_history};
-use crate::overview::{EventRing, History};
-use crate::process::exit::{Exit, Failure};
-use crate::process::signals::Signals;
+use super::environment::{Data, Environment};
+use super::etcd_port::{self, EtcdFiles};
+use super::storage::KvStorage;
+use crate::metrics::ObservedStore;
 use crate::telemetry::RequestReports;
 
-/// The name by which log filters select these lines.
+/// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::start";
+
+/// A running node of the key-value server.
+#[derive(Debug)]
+pub struct Server {
+    /// The node.
+    pub node: NodeHandle,
+    /// Its native port.
+    pub clients: ClientApi,
+    etcd: Option<EtcdApi>,
+    running: Running,
+    grace: Duration,
+}
+
+impl Server {
+    /// As [`Running::shut_down`].
+    pub async fn shut_down(self) -> Result<(), Failure> {
+        self.into_running().shut_down().await
+    }
+
+    /// The node as every program runs it.
+    #[must_use]
+    pub fn into_running(self) -> Running {
+        let Self { clients, etcd, running, grace, .. } = self;
+        running.closing_with(async move {
+            if let Some(etcd) = etcd {
+                etcd.shutdown(grace / 4).await;
+            }
+            clients.shutdown(grace / 2).await;
+        })
+    }
+}
 
 /// Starts a node on the current Tokio runtime. It serves the HTTP port, opens the data, connects to the peers and
 /// opens the ports for clients, in this order: a node whose data cannot be used never connects to the others.
@@ -43,294 +65,52 @@ const TARGET: &str = "raft_server::server::start";
 pub async fn start(config: Config, environment: Environment) -> Result<Server, Failure> {
     let Environment { log_level, tls, data, space, network, transport, seed, adjust_port } =
         environment;
-    let (config, mut tasks) = (&config, JoinSet::new());
-    key_sizes::warning(config).inspect(|warning| tracing::warn!(target: TARGET, "{warning}"));
-    let etcd_files = EtcdFiles::load(config, &mut tasks)?;
-    let tls = tls.map_or_else(|| load_certificate(config, &mut tasks), Ok)?;
-    let watched = Arc::<OnceLock<Watched>>::default();
-    let http = serve_http(config, &tls, &etcd_files, &watched).await?;
-    let (Data { identity, builder, reader }, directory) = match data {
-        Some(data) => (data, None),
-        None => Directory::open(config).await.map(|(data, found)| (data, Some(found)))?,
+    key_sizes::warning(&config).inspect(|warning| tracing::warn!(target: TARGET, "{warning}"));
+    let mut around =
+        Surroundings { log_level, tls, space, network, transport, seed, ..<_>::default() };
+    let EtcdFiles { certificate, tokens } = EtcdFiles::load(&config, &mut around.tasks)?;
+    around.port_certificate.clone_from(&certificate);
+    let started =
+        server::start(&config, around, open(&config, data), |port, node, reader, pages| {
+            let mut api = client_api(&config, port);
+            api.services.signed_tokens = tokens;
+            let reports = RequestReports::of(&config.requests, &mut api.services);
+            adjust_port.into_iter().for_each(|adjust| adjust(&mut api));
+            let clients = ClientApi::start(api.clone(), node.clone(), reader);
+            let clients = clients.map_err(|error| client_api_failure(&error))?;
+            let (services, address, monitor) =
+                (clients.services(), clients.open_address(), clients.monitor());
+            let etcd =
+                etcd_port::open(&config, (api, services.clone()), certificate, Arc::clone(pages))?;
+            reports.serve(services.clone(), node.clone(), node.identity());
+            Ok(((clients, etcd), address, monitor, Arc::new(ObservedStore(services.monitor()))))
+        });
+    let (running, (clients, etcd)) = started.await?;
+    Ok(Server { node: running.node.clone(), clients, etcd, running, grace: config.shutdown_grace })
+}
+
+async fn open(config: &Config, data: Option<Data>) -> Result<(Prepared, KvReader), Failure> {
+    let (mut node, reader) = if let Some(Data { identity, builder, reader }) = data {
+        (Prepared { identity, builder, directory: None }, reader)
+    } else {
+        let (node, store) = Directory::open(config, KvStorage).await?;
+        let reader = store.reader();
+        (Prepared { builder: node.builder.state_machine(store), ..node }, reader)
     };
-
-    let mut quic = quic_config(config, identity, &tls);
-    quic.network = tcp_fallback::network_at(quic.listen, &network, config);
-    quic.bootstrap_fingerprint = directory.as_ref().and_then(|it| it.record.fingerprint());
-    let origin = directory.as_ref().and_then(|it| it.record.origin).map(Origin);
-    let builder = origin.into_iter().fold(builder, NodeBuilder::recovered_as);
-    let builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
-    let question = config.exits_if_left_behind.then(|| joining::question_of(&quic));
-    let (node, transport) = start_node(builder, config, quic, transport).await?;
-    let events = EventRing::follow(&node, config.node);
-    let space = space.unwrap_or_else(|| watch_space(config, &mut tasks));
-    insights::add(&node, &space);
-
-    let mut api = client_api(config, tls.clone(), Arc::clone(&space));
-    api.network = tcp_fallback::network_at(api.listen, &network, config);
-    api.services.signed_tokens = etcd_files.tokens;
-    if let Some(log_level) = log_level {
-        api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
-    }
-    let reports = RequestReports::of(&config.requests, &mut api.services);
-    if let Some(adjust) = adjust_port {
-        adjust(&mut api);
-    }
-    let certificate = etcd_files.certificate.clone();
-    let (clients, etcd) = match open_ports(config, (api, certificate), (&node, reader), &watched) {
-        Ok(ports) => ports,
-        Err(failure) => {
-            node.shutdown().await;
-            return Err(failure);
-        }
-    };
-    reports.serve(clients.services(), node.clone(), identity);
-
-    tracing::info!(
-        target: TARGET,
-        node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
-        peer = %transport.as_ref().map_or(config.listen.peer, |it| it.local_addr()),
-        client = %clients.open_address().map_or_else(|| "off".to_owned(), |it| it.to_string()),
-        http = %http.as_ref().map_or_else(|| "off".to_owned(), |http| http.address.to_string()),
-        data = %config.data_dir.display(), "started"
-    );
-    if let (Some(directory), Some(transport)) = (directory, &transport) {
-        directory.log_first_steps(config);
-        directory.keep_current(config, (&node, transport), clients.open_address(), &mut tasks);
-    }
-    // Only this function sets it.
-    let _ = watched.set(Watched {
-        node: node.clone(),
-        transport: transport.clone(),
-        space,
-        clients: clients.monitor(),
-        services: clients.services().monitor(),
-        events,
-        history: History::default(),
-        round_trips: RoundTrips::default(),
-        about: about(config, identity, (tls, etcd_files.certificate)),
-    });
-    let grace = config.shutdown_grace;
-    Ok(Server { node, clients, etcd, http, tasks, identity, watched, question, grace })
+    node.builder = node.builder.supports(COMMAND_RULES, Version5::VERSION.into());
+    Ok((node, reader))
 }
 
-/// As [`start`], for a process that ends at a signal. Returns `None` if one arrives first.
-///
-/// # Errors
-/// Those of [`start`].
-pub async fn start_until_signal(
-    config: Config,
-    environment: Environment,
-    signals: &mut Signals,
-) -> Result<Option<Server>, Failure> {
-    // The recovery of a long log takes minutes and cannot be interrupted. It runs in a task of its
-    // own, which ends with the process after the grace period. For the data that is a crash.
-    tokio::select! {
-        started = tokio::spawn(start(config, environment)) => match started {
-            Ok(started) => started.map(Some),
-            Err(error) => Err(Failure::new(Exit::Halted, format!("the start failed: {error}"))),
-        },
-        signal = signals.next() => {
-            tracing::info!(target: TARGET, signal, "shutting down during the start");
-            Ok(None)
-        }
-    }
-}
-
-/// Loads the certificate of the node, and again whenever its files change.
-pub(super) fn load_certificate(
-    config: &Config,
-    tasks: &mut JoinSet<()>,
-) -> Result<TlsIdentity, Failure> {
-    let unusable = |error: identity::IdentityError| Failure::new(Exit::Config, error);
-    let tls = match identity::load(config).map_err(unusable)?.zip(TrustFiles::of(config)) {
-        Some((loader, trust)) => {
-            let tls = loader.identity().clone();
-            tasks.spawn(renewal::renew(loader, trust));
-            tls
-        }
-        None => self_signed::issue(identity::holder(config)).map_err(|it| unusable(it.into()))?,
-    };
-    for warning in identity::warnings(config, &tls) {
-        tracing::warn!(target: TARGET, "{warning}");
-    }
-    Ok(tls)
-}
-
-/// Serves the HTTP port, if the configuration has one.
-async fn serve_http(
-    config: &Config,
-    tls: &TlsIdentity,
-    etcd_files: &EtcdFiles,
-    watched: &Arc<OnceLock<Watched>>,
-) -> Result<Option<Http>, Failure> {
-    let (mut first, mut task) = (None, JoinSet::new());
-    for address in &config.listen.http {
-        let port =
-            HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
-        first.get_or_insert_with(|| port.address());
-        let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
-        task.spawn(port.serve(Arc::clone(watched), guard));
-    }
-    if let Some(etcd) = config.etcd.as_ref().filter(|etcd| !etcd.https.is_empty()) {
-        for address in &etcd.https {
-            let port =
-                HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
-            first.get_or_insert_with(|| port.address());
-            let (own, of_node) =
-                (etcd_files.certificate.clone(), TcpCertificate::from(tls.clone()));
-            let (clients, ciphers, watched) =
-                (etcd.https_clients, etcd.ciphers.clone(), Arc::clone(watched));
-            task.spawn(async move {
-                let loaded =
-                    if let Some(own) = own { own.until_loaded().await } else { Some(of_node) };
-                let Some(certificate) = loaded else { return };
-                match certificate.server_config(clients, &ciphers) {
-                    // A browser compares the host with the certificate, so this port needs no guard.
-                    Ok(server) => port.with_tls(server).serve(watched, None).await,
-                    Err(error) => tracing::error!(target: TARGET, %error, "cannot serve HTTPS"),
-                }
-            });
-        }
-    }
-    let Some(address) = first else { return Ok(None) };
-    task.spawn(record_history(Arc::clone(watched)));
-    Ok(Some(Http { address, _task: task }))
-}
-
-fn about(
-    config: &Config,
-    identity: Identity,
-    (certificate, etcd_certificate): (TlsIdentity, Option<PortCertificate>),
-) -> About {
-    let (members, data_dir) = (config.members.clone(), config.data_dir.clone());
-    let is_readiness_strict = config.services.is_readiness_strict;
-    let started = Instant::now();
-    About {
-        identity,
-        members,
-        data_dir,
-        certificate,
-        etcd_certificate,
-        is_readiness_strict,
-        started,
-    }
-}
-
-/// Opens the ports for clients.
-fn open_ports(
-    config: &Config,
-    (api, certificate): (ClientApiConfig, Option<PortCertificate>),
-    (node, reader): (&NodeHandle, KvReader),
-    watched: &Arc<OnceLock<Watched>>,
-) -> Result<(ClientApi, Option<EtcdApi>), Failure> {
-    let clients = ClientApi::start(api.clone(), node.clone(), reader);
-    let clients = clients.map_err(|error| client_api_failure(&error))?;
-    let etcd =
-        etcd_port::open(config, (api, clients.services()), certificate, Arc::clone(watched))?;
-    Ok((clients, etcd))
-}
-
-fn quic_config(config: &Config, identity: Identity, tls: &TlsIdentity) -> QuicConfig {
-    let mut quic = QuicConfig::new(config.cluster, config.node, config.listen.peer, tls.clone());
-    quic.peer_rules = config.peer_rules.clone();
-    quic.incarnation = Some(identity.incarnation);
-    quic
-}
-
-/// Adds the settings and the peers to a builder that has the data.
-fn configure(
-    builder: NodeBuilder,
-    config: &Config,
-    identity: Identity,
-    seed: u64,
-) -> Result<NodeBuilder, Failure> {
-    let core = raft_core::Config::new(identity, seed, config.raft.clone())
-        .map_err(|error| Failure::new(Exit::Config, error))?;
-    let peers = config.members.iter().map(|it| PeerAddress::new(NodeId(it.id), it.peer.clone()));
-    let mut builder = builder
-        .supports(COMMAND_RULES, Version5::VERSION.into())
-        .allow_rollback(config.allows_rollback);
-    if let Some(token) = &config.cluster_token {
-        builder = builder.token(token);
-    }
-    if let Some(history) = config.confirmed_history {
-        builder = builder.confirm_history(history);
-    }
-    Ok(builder
-        .config(core)
-        .peers(peers.collect())
-        .queues(config.queues)
-        .shutdown_time_max(config.shutdown_grace))
-}
-
-/// Starts the node with QUIC, unless there is another transport.
-async fn start_node(
-    builder: NodeBuilder,
-    config: &Config,
-    quic: QuicConfig,
-    other: Option<Connect>,
-) -> Result<(NodeHandle, Option<Arc<QuicTransport>>), Failure> {
-    let started: Arc<OnceLock<Arc<QuicTransport>>> = Arc::default();
-    let slot = Arc::clone(&started);
-    let builder = builder.transport(move |inbox| {
-        if let Some(connect) = other {
-            return Ok(connect(inbox));
-        }
-        let transport = QuicTransport::start(quic, inbox)?;
-        Ok(Arc::clone(slot.get_or_init(|| transport)) as Arc<dyn Transport>)
-    });
-    let node = builder.start().await.map_err(|error| start_failure(&error, &config.data_dir))?;
-    if let Some(transport) = started.get() {
-        joining::list_members(&node, transport);
-    }
-    Ok((node, started.get().cloned()))
-}
-
-/// A seed that differs with each start of the node: it makes the numbers of its requests for read
-/// indexes unique. The operating system provides the random keys of this hasher.
-fn random_seed() -> u64 {
-    RandomState::new().build_hasher().finish()
-}
-
-/// The monitor of the data directory's disk. Its first sample is taken, so that a node that starts
-/// on a full disk refuses writes at once.
-fn watch_space(config: &Config, tasks: &mut JoinSet<()>) -> Arc<SpaceMonitor> {
-    let data_dir = config.data_dir.clone();
-    let monitor = SpaceMonitor::of_file_system(config.storage_reserve_bytes, data_dir);
-    if let Err(error) = monitor.sample() {
-        tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
-    }
-    let monitor = Arc::new(monitor);
-    tasks.spawn(Arc::clone(&monitor).watch());
-    monitor
-}
-
-fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> ClientApiConfig {
-    let listen = config.listen.client.unwrap_or(config.listen.peer);
-    let mut api = ClientApiConfig::new(listen, config.cluster, config.node, tls);
-    api.is_open = config.listen.client.is_some();
-    api.space = Some(space);
+fn client_api(config: &Config, port: PortConfig) -> ClientApiConfig {
+    let mut api = ClientApiConfig::from(port);
     api.services = config.services.clone();
-    api.access = config.access.clone();
+    if !config.roles.is_empty() {
+        api.access = Access::of_roles(config.roles.clone());
+    }
     api.retries_commands = config.raft.follower_proposals == FollowerProposals::Forward;
     let command_bytes_max = usize::try_from(config.raft.limits.command_bytes_max);
     api.limits.command_bytes_max =
         api.limits.command_bytes_max.min(command_bytes_max.unwrap_or(usize::MAX));
-    let limits = config.clients;
-    for (limit, set) in [
-        (&mut api.connections_max, limits.connections_max),
-        (&mut api.identity_request_bytes_max, limits.identity_request_bytes_max),
-        (&mut api.connection_response_bytes_max, limits.connection_response_bytes_max),
-        (&mut api.identity_response_bytes_max, limits.identity_response_bytes_max),
-        (&mut api.disk_reads_max, limits.disk_reads_max),
-    ] {
-        *limit = set.unwrap_or(*limit);
-    }
-    for member in &config.members {
-        let addresses =
-            MemberAddresses { peer: member.peer.clone(), client: member.client.clone() };
-        api.members.insert(NodeId(member.id), addresses);
-    }
+    api.disk_reads_max = config.clients.disk_reads_max.unwrap_or(api.disk_reads_max);
     api
 }

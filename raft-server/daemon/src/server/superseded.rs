@@ -7,14 +7,15 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use raft_server_operations::data::node_record::{DRAFT_DIRECTORY, IDENTITY_FILE, NodeRecord};
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::restore::claim;
+use raft_server_operations::server::{
+    LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, open_failure,
+};
 use raft_storage::data_directory::{self, DirectoryLock};
 
-use super::failure::open_failure;
-use super::open::{LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY};
-use super::restore::claim;
-use crate::data::member_directory::{MemberDirectory, write_mark};
-use crate::data::node_record::{DRAFT_DIRECTORY, IDENTITY_FILE, NodeRecord};
-use crate::process::exit::{Exit, Failure};
+use crate::member_directory::{MemberDirectory, write_mark};
 
 /// The directory, inside the data directory, that has a data directory for each superseded node.
 pub const SUPERSEDED_DIRECTORY: &str = "superseded";
@@ -143,10 +144,10 @@ fn move_file(name: &str, from: &Path, to: &Path) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, NodeId};
+    use raft_server_operations::config;
+    use raft_server_operations::server::new_record;
 
-    use super::super::open::new_record;
     use super::*;
-    use crate::config;
 
     const MEMBER: MemberDirectory = MemberDirectory { mark: Some(7), database: None, log: None };
 
@@ -177,7 +178,7 @@ mod tests {
             let (data_dir, record) = (other.path(), interrupted(other.path(), moved));
             let aside = StoppedNode::lock(data_dir, &record).unwrap().set_aside().unwrap();
             assert_eq!((count(data_dir), count(&aside)), (0, FILES.len()));
-            assert_eq!(MemberDirectory::read(&aside).unwrap(), MEMBER);
+            assert_eq!(crate::member_directory::read_member(&aside).unwrap(), MEMBER);
             bring_back(data_dir, &find(data_dir, &MEMBER).unwrap()).unwrap();
             assert_eq!(count(data_dir), FILES.len());
         }

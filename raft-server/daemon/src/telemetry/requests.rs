@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use raft_core::Identity;
 use raft_server_node::NodeHandle;
+use raft_server_operations::config::{RequestSettings, TraceSettings};
 use raft_server_service::service::{ServiceOptions, Services};
 use raft_server_service::timing::{RequestReport, RequestReporter};
 use tokio::sync::mpsc;
@@ -11,7 +12,6 @@ use tokio::time::{Instant, sleep_until};
 
 use super::collector;
 use super::slow_log::SlowLog;
-use crate::config::{RequestSettings, TraceSettings};
 
 /// The traces that may wait for the collector. Further ones are lost.
 const TRACES_MAX: usize = 1024;

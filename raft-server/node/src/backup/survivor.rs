@@ -75,7 +75,6 @@ impl Survivor {
     }
 
     /// The member of a group on a host.
-    #[doc(hidden)]
     #[must_use]
     pub fn hosted(
         recovered: Recovered,

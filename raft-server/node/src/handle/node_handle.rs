@@ -136,7 +136,6 @@ impl NodeHandle {
     }
 
     /// The same with the index of each command.
-    #[doc(hidden)]
     pub async fn propose_entries(
         &self,
         commands: impl IntoIterator<Item = Bytes>,

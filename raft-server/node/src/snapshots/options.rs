@@ -73,7 +73,6 @@ impl SnapshotOptions {
     }
 
     /// As [`disk`](Self::disk), for a function that never blocks: thousands of groups share one sample.
-    #[doc(hidden)]
     #[must_use]
     pub fn sampled_disk(
         mut self,
@@ -87,7 +86,6 @@ impl SnapshotOptions {
 
     /// For a host of many groups, which reads the free space once for all: a function from whether the space was low to
     /// whether it is now. It may block. `None` without a disk.
-    #[doc(hidden)]
     #[must_use]
     pub fn low_space_check(&self) -> Option<impl Fn(bool) -> bool + Clone + Send + use<>> {
         let disk = self.disk.clone()?;

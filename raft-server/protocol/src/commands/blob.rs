@@ -8,7 +8,6 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserializer, Serializer};
 
 /// Serializes the bytes as a byte string.
-#[doc(hidden)]
 pub fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
@@ -25,7 +24,6 @@ thread_local! {
 
 /// Calls `decode`, which decodes `source`. The byte strings of the result are slices of `source`, not
 /// copies: they keep all of it in memory.
-#[doc(hidden)]
 pub fn share<T>(source: &Bytes, decode: impl FnOnce() -> T) -> T {
     let outer = SOURCE.replace(source.clone());
     let decoded = decode();

@@ -144,7 +144,6 @@ pub enum TxnOp {
 
 impl Op {
     /// Whether it may change the store. Without a change it may be applied twice.
-    #[doc(hidden)]
     pub fn writes(&self) -> bool {
         let Self::Txn(txn) = self else { return true };
         let writes = |op: &TxnOp| match op {
@@ -155,7 +154,6 @@ impl Op {
     }
 
     /// Whether it reads a past revision.
-    #[doc(hidden)]
     pub fn reads_the_past(&self) -> bool {
         let Self::Txn(txn) = self else { return false };
         let is_past = |op: &TxnOp| match op {
@@ -189,7 +187,6 @@ impl Command {
     }
 
     /// As [`Command::decode`]. Keys and values are slices of `bytes` and keep all of it in memory.
-    #[doc(hidden)]
     pub fn decode_shared(bytes: &Bytes) -> Result<(&'static Rules, Self), FormatError> {
         encoding::decode_shared(bytes)
     }

@@ -2,13 +2,11 @@
 //!
 //! Nothing here needs a database. `raft-server` re-exports these types in `kv::state_machine`.
 
-#[doc(hidden)]
 pub mod blob;
 mod command;
 mod encoding;
 mod key;
 mod limits;
-#[doc(hidden)]
 pub mod list;
 mod output;
 mod query;

@@ -89,7 +89,6 @@ impl Output {
 
     /// The binary form by the rules of a command: sessions keep it, so it is part of the replicated
     /// state.
-    #[doc(hidden)]
     pub fn encode_by(&self, rules: &Rules) -> Bytes {
         encoding::encode(self, rules)
     }

@@ -49,7 +49,6 @@ impl Rules {
     pub const CURRENT: Self = Self::V2;
 
     /// The first released rules.
-    #[doc(hidden)]
     pub const V2: Self = Self {
         version: 2,
         sessions_max: 10_000,
@@ -72,7 +71,6 @@ impl Rules {
     };
 
     /// The same bounds, for operations of etcd's API that follow etcd in rights and in the auth revision.
-    #[doc(hidden)]
     pub const V5: Self = Self { version: 5, ..Self::V3 };
 
     /// What a version takes up in a response or in memory in addition to its key and value.
@@ -88,7 +86,6 @@ impl Rules {
 
     /// The rules by which the output of these bytes is encoded, although they are no command: those that
     /// they name, or else the first ones. So the output is the same on nodes of every release.
-    #[doc(hidden)]
     pub fn of_malformed(bytes: &[u8]) -> &'static Self {
         bytes.first().and_then(|version| Self::of_version(*version)).unwrap_or(&Self::V2)
     }

@@ -62,7 +62,6 @@ impl SessionLimit {
 
 impl SessionLimits {
     /// Makes the changes. A limit of 0 would permit no session: it counts as none.
-    #[doc(hidden)]
     pub fn change(&mut self, changes: &[SessionLimitChange]) {
         for SessionLimitChange { limit, value } in changes {
             let limit = match limit {
@@ -74,14 +73,12 @@ impl SessionLimits {
     }
 
     /// How many sessions are kept.
-    #[doc(hidden)]
     pub fn sessions_max(&self, rules: &Rules) -> usize {
         let changed = self.sessions_max.map(|max| usize::try_from(max).unwrap_or(usize::MAX));
         changed.unwrap_or(rules.sessions_max)
     }
 
     /// The index from which on a session must have been used to be kept at entry `at`.
-    #[doc(hidden)]
     pub fn used_from(&self, at: LogIndex) -> LogIndex {
         self.idle_entries_max.map_or(LogIndex::ZERO, |max| LogIndex(at.get().saturating_sub(max)))
     }

@@ -29,13 +29,11 @@ impl Revision {
     }
 
     /// As a field of a message of etcd.
-    #[doc(hidden)]
     pub fn field(self) -> i64 {
         i64::try_from(self.0).unwrap_or(i64::MAX)
     }
 
     /// The revision before this one, or zero.
-    #[doc(hidden)]
     pub const fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))
     }

@@ -95,7 +95,6 @@ pub fn nearest(mistyped: &str, valid: &[&'static str]) -> Option<&'static str> {
 }
 
 /// Makes the changes, all or none. `in_force` are the settings in force at the node that makes them.
-#[doc(hidden)]
 pub fn change(
     changes: &[SettingChange],
     in_force: &Settings,
@@ -117,7 +116,6 @@ pub fn change(
 
 /// The retention of the cluster after changes of it, which is absent after a reset. `None` if they are changes of
 /// other settings.
-#[doc(hidden)]
 pub fn retention_change(
     changes: &[SettingChange],
 ) -> Option<Result<Option<Retention>, SettingError>> {

@@ -7,6 +7,7 @@ use raft_transport_quic::FrameTooLarge;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::message::{Response, ResponseBody};
 use crate::commands::blob;
 
 /// The largest frame in bytes: a response.
@@ -17,7 +18,6 @@ pub const FRAME_BYTES_MAX: usize = 8 << 20;
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 /// The largest frame in bytes that a node accepts before the hello of the client.
-#[doc(hidden)]
 pub const HELLO_BYTES_MAX: usize = 1 << 10;
 
 /// Why bytes are not a frame, or a frame does not contain a message.
@@ -86,7 +86,6 @@ pub fn write_frame<M: Serialize>(out: &mut Vec<u8>, message: &M) -> Result<(), F
 }
 
 /// As [`write_frame`], with another limit.
-#[doc(hidden)]
 pub fn write_frame_within<M: Serialize>(
     out: &mut Vec<u8>,
     message: &M,
@@ -100,7 +99,6 @@ pub fn write_frame_within<M: Serialize>(
 }
 
 /// Encodes a message as the content of a frame, for a transport that has its own framing.
-#[doc(hidden)]
 pub fn write_message<M: Serialize>(message: &M) -> Result<Vec<u8>, FrameError> {
     let mut content = Vec::new();
     postcard::serialize_with_flavor(message, Appender(&mut content))
@@ -119,7 +117,6 @@ pub fn read_message<M: DeserializeOwned>(content: &[u8]) -> Result<M, FrameError
 }
 
 /// As [`read_message`]. Keys and values are slices of the frame and keep all of it in memory.
-#[doc(hidden)]
 pub fn read_shared_message<M: DeserializeOwned>(content: &Bytes) -> Result<M, FrameError> {
     blob::share(content, || read_message(content))
 }
@@ -132,6 +129,36 @@ pub fn read_shared_message<M: DeserializeOwned>(content: &Bytes) -> Result<M, Fr
 pub fn read_extensible<M: DeserializeOwned>(content: &[u8]) -> Result<M, FrameError> {
     match postcard::take_from_bytes(content) {
         Ok((message, _)) => Ok(message),
+        Err(error) => Err(FrameError::Malformed(error.to_string())),
+    }
+}
+
+/// Appends a frame with a response, and with the result of a typed request.
+///
+/// # Errors
+/// As [`write_frame`].
+pub fn write_response(
+    out: &mut Vec<u8>,
+    response: &Response,
+    result: &[u8],
+) -> Result<(), FrameError> {
+    raft_transport_quic::write_frame(out, FRAME_BYTES_MAX, |out| {
+        postcard::serialize_with_flavor(response, Appender(out))
+            .map(|()| out.extend_from_slice(result))
+            .map_err(|error| FrameError::Malformed(error.to_string()))
+    })
+}
+
+/// Decodes what [`write_response`] has written.
+///
+/// # Errors
+/// As [`read_message`].
+pub fn read_response(content: &Bytes) -> Result<(Response, Bytes), FrameError> {
+    match postcard::take_from_bytes::<Response>(content) {
+        Ok((response, rest)) if rest.is_empty() || response.body == ResponseBody::Pong => {
+            Ok((response, content.slice_ref(rest)))
+        }
+        Ok((_, rest)) => Err(FrameError::TrailingBytes(rest.len())),
         Err(error) => Err(FrameError::Malformed(error.to_string())),
     }
 }

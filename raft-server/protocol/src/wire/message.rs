@@ -427,3 +427,26 @@ impl From<raft_core::RoleKind> for Role {
         }
     }
 }
+
+impl RequestBody {
+    /// What the request does, if that needs the right to administer. Commands and ranges have rights of their own.
+    #[must_use]
+    pub const fn administration(&self) -> Option<&'static str> {
+        use RequestBody::{Command, Explain, Members, Membership, Ping, Range, Settings, Status};
+        match self {
+            Command(_)
+            | Range { .. }
+            | Status
+            | Members
+            | Ping
+            | Explain
+            | Membership
+            | Settings => None,
+            Self::Transfer { .. } => Some("transfer the leadership"),
+            Self::ChangeMembership { .. } => Some("change the members"),
+            Self::ChangeSettings { .. } => Some("change settings"),
+            Self::Snapshot(SnapshotRequest::CompactLog) => Some("compact the log"),
+            Self::Snapshot(_) => Some("save a snapshot"),
+        }
+    }
+}

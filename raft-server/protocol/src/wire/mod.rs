@@ -20,6 +20,7 @@ pub(crate) mod samples;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod typed;
 
 pub use calls::{
     CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, LogLevelChange, LogLevelReport,
@@ -27,7 +28,8 @@ pub use calls::{
 };
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, read_extensible,
-    read_message, read_shared_message, write_frame, write_frame_within, write_message,
+    read_message, read_response, read_shared_message, write_frame, write_frame_within,
+    write_message, write_response,
 };
 pub use hello::{
     ClientHello, HelloMismatch, PROTOCOL_VERSION, SUPPORTED_VERSIONS, ServerHello, negotiate,
@@ -39,3 +41,5 @@ pub use message::{
     StatusReport, TransferReport,
 };
 pub use settings::{SettingReport, SettingsReport};
+
+pub use typed::{AnyRequest, NO_SESSIONS, TYPED_VARIANT, TypedRequest};

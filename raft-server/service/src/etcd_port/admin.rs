@@ -5,6 +5,8 @@
 //! member shows nobody its explanation, overview or recording before it knows who they are.
 
 use futures_util::StreamExt;
+use raft_server_port::admin::{Members, SAVE_PART_BYTES, explain};
+use raft_server_port::budgets::{Class, Fit};
 use raft_server_protocol::wire::{
     MembershipReport, RequestBody, ResponseBody, read_message, write_message,
 };
@@ -14,8 +16,8 @@ use serde::de::DeserializeOwned;
 use super::call::Call;
 use super::input::Input;
 use super::output::{self, Response};
-use crate::native_port::{Members, explain, status};
-use crate::service::{Class, Fit, SAVE_PART_BYTES, recording_parts};
+use crate::native_port::status;
+use crate::service::recording_parts;
 
 /// Longer than every request that is served.
 const REQUEST_BYTES_MAX: usize = 64;
@@ -83,9 +85,7 @@ async fn respond(call: &Call, body: RequestBody) -> Result<ResponseBody, Error> 
         services.auth().permit_health_check(caller).await?;
         let config = &call.peer.port.config.clients;
         let space = config.space.as_deref();
-        let report =
-            status(config.cluster, services.replica().node(), services.replica().reader(), space)
-                .await;
+        let report = status(services.replica().node(), services.replica().reader(), space).await;
         Ok(ResponseBody::Status(Box::new(report)))
     } else if matches!(body, RequestBody::Membership) {
         services.auth().permit_health_check(caller).await?;

@@ -6,6 +6,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
+use raft_server_port::budgets::{Class, Share};
 use raft_server_store::etcd_types::Error;
 
 use super::encoding::{Encoding, Message, PREFIX_BYTES, StreamItem};
@@ -13,7 +14,7 @@ use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
 use super::read_ahead::ReadAhead;
-use crate::service::{Caller, Class, MethodCounters, Services, Share, UNCHARGED_BYTES, WhenWoken};
+use crate::service::{Caller, MethodCounters, Services, UNCHARGED_BYTES, WhenWoken};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;

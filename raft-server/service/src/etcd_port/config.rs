@@ -4,43 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use raft_server_port::options::STREAMS_MAX_DEFAULT;
+pub use raft_server_port::options::{ClientNames, Security};
 use raft_transport_quic::tls::{Ciphers, ClientCertificates, TcpCertificate};
 use tokio::sync::watch;
 
 use crate::native_port::ClientApiConfig;
-
-/// How connections are secured.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Security {
-    /// TLS, by default with the certificates of the client port.
-    Tls(ClientCertificates),
-    /// Plain text. Passwords and tokens are accepted from loopback addresses only.
-    Plain,
-}
-
-/// The word in the log.
-impl fmt::Display for Security {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Tls(ClientCertificates::Required) => "MutualTls",
-            Self::Tls(ClientCertificates::Optional) => "Tls",
-            Self::Plain => "Plain",
-        })
-    }
-}
-
-/// What names a client in its certificate.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum ClientNames {
-    /// Its `raft://` URI. A certificate without one of this cluster is refused.
-    Uri,
-    /// Its common name. As with etcd, that is its user in gRPC, but not in JSON.
-    CommonName,
-    /// Nothing: it counts as a client without a certificate.
-    None,
-}
 
 /// Makes the text of `/metrics`; `None` if there is none.
 #[derive(Clone)]
@@ -80,7 +49,7 @@ pub struct EtcdApiConfig {
 
 impl EtcdApiConfig {
     /// The default of `streams_max`. Kubernetes has a watch for each kind of object.
-    pub const STREAMS_MAX_DEFAULT: u32 = 16_384;
+    pub const STREAMS_MAX_DEFAULT: u32 = STREAMS_MAX_DEFAULT;
 
     /// A port with the certificate, the roles and the limits of the client port. The ports share the budgets of an identity.
     #[must_use]

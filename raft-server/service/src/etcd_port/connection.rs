@@ -188,7 +188,7 @@ fn grants(config: &EtcdApiConfig, certificate: Option<&[u8]>) -> Result<Grants, 
     let name = match (certificate, config.client_names) {
         (None, _) | (_, ClientNames::None) => None,
         (Some(certificate), ClientNames::CommonName) => common_name(certificate),
-        (Some(certificate), ClientNames::Uri) => {
+        (Some(certificate), ClientNames::Uri | _) => {
             let holder = PeerIdentity::from_certificate(certificate).map_err(|error| {
                 format!("{error}; for certificates as etcd has them, set client_identity to `common-name`")
             })?;

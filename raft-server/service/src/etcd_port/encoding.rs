@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use raft_server_port::budgets::Share;
 use raft_server_store::etcd_types::{Code, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::service::{Share, SharedResponse};
+use crate::service::SharedResponse;
 
 /// The longest message of the server.
 const SENT_BYTES_MAX: usize = i32::MAX as usize;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
+use raft_server_port::budgets::{RequestBudget, RequestSpace};
 use raft_server_store::etcd_types::etcd::{
     AlarmRequest, MemberAddRequest, ProclaimRequest, RoleGrantPermissionRequest, TxnRequest,
     UserAddRequest, WatchRequest,
@@ -19,7 +20,6 @@ use super::estimate_ping::HeldPing;
 use super::h2_authority_fix::{CONTINUATION, FRAME_HEAD_BYTES, HEADERS};
 use super::input::Input;
 use super::preface::{Begun, PREFACE};
-use crate::service::{RequestBudget, RequestSpace};
 
 /// The name of a function, the function, and valid inputs.
 pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);

@@ -328,7 +328,7 @@ mod tests {
         let of_calls = Arc::clone(&unsent);
         let (stream, _server) = server_with(Arc::clone(&unsent), pending(), move || {
             let bytes = vec![0; 100_000];
-            let _unsent = of_calls.add(&bytes, vec![crate::service::Budget::new(0)]);
+            let _unsent = of_calls.add(&bytes, vec![raft_server_port::budgets::Budget::new(0)]);
             let first = Some(Bytes::from_owner(Owner { bytes, _unsent }));
             async move { output::success(Encoding::Grpc, first, Some(stream::pending().boxed())) }
         });

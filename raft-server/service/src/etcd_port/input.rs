@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
+use raft_server_port::budgets::{RequestSpace, SMALL_BYTES, Share, Unreserved};
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
@@ -17,7 +18,6 @@ use super::read_ahead::ReadAhead;
 use super::received::Received;
 use super::request_body::RequestBody;
 use super::windows::USUAL_BYTES;
-use crate::service::{RequestSpace, SMALL_BYTES, Share, Unreserved};
 
 /// A message may be so much longer than the longest write, as with etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;

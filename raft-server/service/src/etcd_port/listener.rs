@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_inline_tasks::{allow_inline_polls, inline};
+use raft_server_port::budgets::ByIdentity;
 use raft_transport_quic::LogLimit;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Semaphore, watch};
@@ -18,7 +19,7 @@ use super::connection::{self, Acceptors};
 use super::peer::Port;
 use super::routes;
 use super::socket::Socket;
-use crate::service::{ByIdentity, ServiceTasks, Services};
+use crate::service::{ServiceTasks, Services};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::etcd_api::listener";
@@ -78,6 +79,7 @@ impl EtcdApi {
                 acceptors.ready(&config)?;
                 Some(acceptors)
             }
+            other => return Err(io::Error::other(format!("the port does not support {other}"))),
         };
         let address = sockets.iter().find_map(Socket::tcp_address);
         let address = address.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into());

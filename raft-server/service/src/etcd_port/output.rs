@@ -10,13 +10,14 @@ use futures_util::stream::BoxStream;
 use hyper::body::{Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
+use raft_server_port::budgets::{Charge, Class, Share};
 use raft_server_store::etcd_types::{Code, Error};
 use tonic::Status;
 
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
 use super::peer::Peer;
 use super::unsent::UnsentChunk;
-use crate::service::{Charge, Class, CountedCall, Share, UNCHARGED_BYTES};
+use crate::service::{CountedCall, UNCHARGED_BYTES};
 
 pub(super) type Response = hyper::Response<Body>;
 pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;

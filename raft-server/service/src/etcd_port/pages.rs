@@ -5,13 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt};
 use hyper::{StatusCode, Uri};
+use raft_server_port::budgets::{Charge, Class, Fit};
 use raft_server_store::etcd_types::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use rustix::process::{Resource, getrlimit};
 
 use super::config::MetricsPage;
 use super::output::{JSON, Response, TEXT, charged, late_page, page};
 use super::peer::Peer;
-use crate::service::{Charge, Class, Fit, Probe};
+use crate::service::Probe;
 
 /// The room that the metrics take while they are gathered.
 const METRICS_BYTES: usize = 256 << 10;

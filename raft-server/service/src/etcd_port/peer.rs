@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use raft_server_port::budgets::{Budget, ByIdentity, ConnectionBudget};
 use raft_transport_quic::LogLimit;
 use tokio::sync::watch;
 
 use super::config::EtcdApiConfig;
 use super::executor::Executor;
 use super::unsent::Unsent;
-use crate::service::{Budget, ByIdentity, Caller, ConnectionBudget, Services};
+use crate::service::{Caller, Services};
 
 #[derive(Debug)]
 pub(super) struct Port {

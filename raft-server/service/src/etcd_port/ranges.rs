@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use prost::Message;
+use raft_server_port::budgets::Class;
 use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use raft_server_store::etcd_types::etcd::{
     KeyValue, RangeRequest, RangeResponse, RangeStreamResponse,
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 use super::call::Call;
 use super::encoding::{Encoding, prefix};
 use super::output::{self, Response};
-use crate::service::{Class, RangeParts};
+use crate::service::RangeParts;
 
 /// How long a client may take for one part. Meanwhile no compaction frees space.
 const PART_TIME_MAX: Duration = Duration::from_secs(300);

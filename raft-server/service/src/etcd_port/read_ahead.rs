@@ -12,11 +12,11 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
+use raft_server_port::budgets::{RequestBudget, SMALL_BYTES, Share, Unreserved};
 use raft_server_store::etcd_types::Error;
 use tokio::sync::oneshot;
 
 use super::request_body::RequestBody;
-use crate::service::{RequestBudget, SMALL_BYTES, Share, Unreserved};
 
 /// The bytes that may wait for one call. They also count for the budget of large requests.
 const WAITING_BYTES_MAX: usize = 32 << 20;

@@ -8,6 +8,8 @@ use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
+use raft_server_port::budgets::within_callers_time;
+use raft_server_port::timing::{TimedRequest, timed};
 use raft_server_protocol::host_names;
 use raft_server_store::etcd_types::{Code, Error};
 
@@ -19,8 +21,7 @@ use super::output::{self, Response, TEXT};
 use super::peer::Peer;
 use super::request_body::RequestBody;
 use super::{pages, routes, timing};
-use crate::service::{MethodCounters, within_callers_time};
-use crate::timing::{TimedRequest, timed};
+use crate::service::MethodCounters;
 
 /// The headers that have each meaning, in gRPC and in JSON.
 static REQUIRES_LEADER: [HeaderName; 2] =

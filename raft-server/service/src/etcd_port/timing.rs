@@ -2,8 +2,7 @@
 
 use hyper::header::HeaderName;
 use hyper::http::request::Parts;
-
-use crate::timing::TraceParent;
+use raft_server_port::timing::TraceParent;
 
 static TRACE_PARENT: HeaderName = HeaderName::from_static("traceparent");
 

@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use raft_server_port::budgets::Budget;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-
-use crate::service::Budget;
 
 /// The time for a chunk, and a second more for each so many bytes.
 const CHUNK_TIME_MAX: Duration = Duration::from_secs(30);

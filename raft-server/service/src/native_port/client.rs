@@ -1,20 +1,18 @@
 //! The client of a connection, as its requests need it.
 
+pub(super) use raft_server_port::ChargedResponse;
+use raft_server_port::admin::Administration;
+use raft_server_port::budgets::{Charge, ConnectionBudget};
+use raft_server_port::timing::{TimedRequest, timed};
 use raft_server_protocol::commands::Limits;
 use raft_server_protocol::wire::ResponseBody;
 use raft_server_store::access::Grants;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::disk_reads::DiskReads;
-use super::members::Members;
 use super::response_size::response_bytes;
 use super::timing;
 use crate::service::Services;
-use crate::service::{Charge, ConnectionBudget};
-use crate::timing::{TimedRequest, timed};
-
-/// A response and its charge to the budgets of its connection.
-pub(super) type ChargedResponse = (ResponseBody, Option<Charge>);
 
 /// A client, and the parts of the port that serve its reads.
 pub(super) struct Client<'a> {
@@ -24,7 +22,7 @@ pub(super) struct Client<'a> {
     pub(super) budget: &'a ConnectionBudget,
     pub(super) services: &'a Services,
     pub(super) limits: &'a Limits,
-    pub(super) members: &'a Members,
+    pub(super) admin: &'a Administration,
     pub(super) disk_reads: &'a DiskReads,
 }
 

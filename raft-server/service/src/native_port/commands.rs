@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{Budget, Refusal, RoleKind};
+use raft_server_port::budgets::LARGE_BYTES;
 use raft_server_protocol::commands::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
@@ -19,7 +20,7 @@ use raft_server_store::etcd_types::store::Account;
 use raft_server_store::etcd_types::{Error, store};
 use tokio::sync::Semaphore;
 
-use crate::service::{LARGE_BYTES, NoOutput, Proposal, Retry, Services};
+use crate::service::{NoOutput, Proposal, Retry, Services};
 
 /// How long a command whose outcome is unknown is proposed again. A client that has or opens a session can
 /// do that itself, also at another node: this one may be a learner that is cut off, and still names the leader.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_core::{ClusterId, NodeId};
+use raft_server_port::{Console, MemberAddresses, PortConfig};
 use raft_server_protocol::commands::Limits;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_store::access::Access;
@@ -13,16 +14,6 @@ use raft_transport_quic::tls::TlsIdentity;
 
 use super::disk_reads;
 use crate::service::ServiceOptions;
-use crate::service::console::Console;
-
-/// The default of [`ClientApiConfig::connections_max`].
-pub const CONNECTIONS_MAX_DEFAULT: usize = 16_384;
-/// The default of [`ClientApiConfig::identity_request_bytes_max`].
-pub const IDENTITY_REQUEST_BYTES_MAX_DEFAULT: usize = 128 << 20;
-/// The default of [`ClientApiConfig::connection_response_bytes_max`].
-pub const CONNECTION_RESPONSE_BYTES_MAX_DEFAULT: usize = 16 << 20;
-/// The default of [`ClientApiConfig::identity_response_bytes_max`].
-pub const IDENTITY_RESPONSE_BYTES_MAX_DEFAULT: usize = 128 << 20;
 
 /// How a node serves clients.
 #[derive(Clone, Debug)]
@@ -48,34 +39,24 @@ pub struct ClientApiConfig {
     pub limits: Limits,
     /// The most established connections; further clients are refused.
     pub connections_max: usize,
-    /// The most handshakes in progress; further clients wait. Established connections do not
-    /// count here, and handshakes do not count against `connections_max`.
+    /// As [`PortConfig::handshakes_max`].
     pub handshakes_max: usize,
-    /// The most requests in flight on one connection; the node stops reading from it beyond. While a node has
-    /// many connections, new ones have a lower limit.
+    /// As [`PortConfig::in_flight_max`].
     pub in_flight_max: u32,
-    /// The most bytes of requests in flight on one connection, without those that count for
-    /// `identity_request_bytes_max`; the node stops reading from it beyond. While a node has many connections,
-    /// new ones have a lower limit.
+    /// As [`PortConfig::in_flight_bytes_max`].
     pub in_flight_bytes_max: usize,
-    /// The most bytes of requests above 16 KiB that arrive or are in flight on all connections together
-    /// whose clients have the same certificate identity. Further ones wait before they are received.
+    /// As [`PortConfig::identity_request_bytes_max`].
     pub identity_request_bytes_max: usize,
     /// Whether a command whose outcome is unknown, because the leader was lost, is proposed again until
     /// a response is possible. It is applied once: a command without a session gets one of the node.
     /// Together with [`FollowerProposals::Forward`](raft_core::FollowerProposals::Forward) in the
     /// settings of the node, every node serves every client. Default: true.
     pub retries_commands: bool,
-    /// The free space of the node's disk; `None` if commands are accepted regardless of it. While a
-    /// leader is short of space, followers redirect their clients to it.
+    /// As [`PortConfig::space`].
     pub space: Option<Arc<SpaceMonitor>>,
-    /// The most bytes of keys and values in responses of one connection that are being produced
-    /// or not yet written. A request waits until there is space for its largest possible response;
-    /// one that may exceed the budget waits until it has the whole budget.
+    /// As [`PortConfig::connection_response_bytes_max`].
     pub connection_response_bytes_max: usize,
-    /// The same for all connections together whose clients have the same certificate identity.
-    /// Several times the budget of a connection, so that one whose client reads no responses does
-    /// not block the others.
+    /// As [`PortConfig::identity_response_bytes_max`].
     pub identity_response_bytes_max: usize,
     /// The most reads of single keys, and the most reads of ranges, that run at a time on threads
     /// that may wait for the disk; further ones wait.
@@ -86,41 +67,59 @@ pub struct ClientApiConfig {
     pub console: Option<Arc<dyn Console>>,
 }
 
-/// The addresses of a member.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MemberAddresses {
-    /// The address for other nodes.
-    pub peer: String,
-    /// The address for clients.
-    pub client: String,
-}
-
 impl ClientApiConfig {
     /// A configuration with defaults for everything else.
     #[must_use]
     pub fn new(listen: SocketAddr, cluster: ClusterId, node: NodeId, tls: TlsIdentity) -> Self {
+        PortConfig::new(listen, cluster, node, tls).into()
+    }
+
+    pub(super) fn into_port(self) -> PortConfig {
+        PortConfig {
+            listen: self.listen,
+            is_open: self.is_open,
+            network: self.network,
+            cluster: self.cluster,
+            node: self.node,
+            tls: self.tls,
+            members: self.members,
+            connections_max: self.connections_max,
+            handshakes_max: self.handshakes_max,
+            in_flight_max: self.in_flight_max,
+            in_flight_bytes_max: self.in_flight_bytes_max,
+            identity_request_bytes_max: self.identity_request_bytes_max,
+            space: self.space,
+            connection_response_bytes_max: self.connection_response_bytes_max,
+            identity_response_bytes_max: self.identity_response_bytes_max,
+            console: self.console,
+        }
+    }
+}
+
+impl From<PortConfig> for ClientApiConfig {
+    fn from(port: PortConfig) -> Self {
         Self {
-            listen,
-            is_open: true,
-            network: UdpNetwork::MACHINE,
-            cluster,
-            node,
-            tls,
+            listen: port.listen,
+            is_open: port.is_open,
+            network: port.network,
+            cluster: port.cluster,
+            node: port.node,
+            tls: port.tls,
+            members: port.members,
+            connections_max: port.connections_max,
+            handshakes_max: port.handshakes_max,
+            in_flight_max: port.in_flight_max,
+            in_flight_bytes_max: port.in_flight_bytes_max,
+            identity_request_bytes_max: port.identity_request_bytes_max,
+            space: port.space,
+            connection_response_bytes_max: port.connection_response_bytes_max,
+            identity_response_bytes_max: port.identity_response_bytes_max,
+            console: port.console,
             access: Access::default(),
-            members: BTreeMap::new(),
             limits: Limits::default(),
-            connections_max: CONNECTIONS_MAX_DEFAULT,
-            handshakes_max: 256,
-            in_flight_max: 1024,
-            in_flight_bytes_max: 1 << 20,
-            identity_request_bytes_max: IDENTITY_REQUEST_BYTES_MAX_DEFAULT,
             retries_commands: true,
-            space: None,
-            connection_response_bytes_max: CONNECTION_RESPONSE_BYTES_MAX_DEFAULT,
-            identity_response_bytes_max: IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
             disk_reads_max: disk_reads::reads_max_default(),
             services: ServiceOptions::default(),
-            console: None,
         }
     }
 }

@@ -7,18 +7,16 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use raft_core::ReadConsistency;
-use raft_server_node::ReadError;
+use raft_server_port::admin::{invalid, whole_millis};
+use raft_server_port::timing::{Stage, enter, waited_since};
 use raft_server_protocol::commands::{QueryResult, RangeRequest};
 use raft_server_protocol::wire::{Consistency, Refusal, ResponseBody};
 use tokio::task::coop::consume_budget;
 
 use super::client::{ChargedResponse, Client, corrected};
 use super::disk_reads::unreadable;
-use super::refusals::{for_client, invalid, whole_millis};
 use super::response_size::{range_bytes_max, response_bytes};
 use super::timing;
-use crate::timing::{Stage, enter, waited_since};
 
 /// Linearizable reads that have all arrived before their barrier is requested.
 pub(super) struct ReadGroup<'a> {
@@ -52,7 +50,8 @@ impl<'a> ReadGroup<'a> {
     }
 
     pub(super) async fn pass_barrier(self) -> (Self, PassedBarrier) {
-        let outcome = self.client.wait_until_readable(Consistency::Linearizable, self.reads.len());
+        let outcome =
+            self.client.admin.wait_until_readable(Consistency::Linearizable, self.reads.len());
         let barrier = PassedBarrier { arrived: self.arrived, outcome: outcome.await };
         (self, barrier)
     }
@@ -126,7 +125,7 @@ impl<'a> Client<'a> {
                 consume_budget().await;
                 outcome.clone()
             }
-            None => self.wait_until_readable(consistency, 1).await,
+            None => self.admin.wait_until_readable(consistency, 1).await,
         };
         let staleness_ms = match readable {
             Ok(staleness) => staleness.map(whole_millis),
@@ -177,37 +176,5 @@ impl<'a> Client<'a> {
         }
         let read = read.map(|result| ResponseBody::Range { result, staleness_ms });
         corrected(read.unwrap_or_else(ResponseBody::Refused), charge)
-    }
-
-    /// Waits until the store of this node is as fresh as so many reads require.
-    async fn wait_until_readable(&self, consistency: Consistency, reads: usize) -> Readable {
-        let node = self.services.replica().node();
-        if let Some(found) = node.contradiction() {
-            return Err(self.refusal_of_read(ReadError::Contradiction(found)));
-        }
-        let consistency = match consistency {
-            Consistency::Serializable => return Ok(None),
-            Consistency::Linearizable => ReadConsistency::Linearizable,
-            Consistency::Leased => ReadConsistency::Leased,
-            Consistency::Bounded { staleness_ms_max } => {
-                ReadConsistency::Local { staleness_max: Duration::from_millis(staleness_ms_max) }
-            }
-        };
-        enter(Stage::ReadIndex);
-        let freshness = node.read_barrier_for(reads, consistency).await;
-        freshness.map(|it| Some(it.staleness)).map_err(|error| self.refusal_of_read(error))
-    }
-
-    pub(super) fn refusal_of_read(&self, error: ReadError) -> Refusal {
-        let reason = match error {
-            ReadError::Refused(refusal) => {
-                return for_client(refusal, |leader| self.members.hint(leader));
-            }
-            ReadError::Stopped => return Refusal::Stopped,
-            ReadError::Query(error) => error.reason,
-            ReadError::Contradiction(found) => found.to_string(),
-            ReadError::Restoring { .. } | ReadError::TimedOut | _ => error.to_string(),
-        };
-        Refusal::Unreadable { reason }
     }
 }

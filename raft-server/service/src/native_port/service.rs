@@ -1,53 +1,43 @@
 //! Serves one request.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::{ClusterId, LogIndex, NodeId, RoleKind};
-use raft_server_node::{ChangeMembershipError, NodeHandle, ProposeError, TransferError};
+use raft_core::RoleKind;
+use raft_server_node::{NodeHandle, ProposeError};
+use raft_server_port::admin::{Administration, invalid, settings_report};
+use raft_server_port::budgets::ConnectionBudget;
 use raft_server_protocol::commands::{
     Command, Limits, Op, Outcome, Output, Revision, StoreRefusal,
 };
-use raft_server_protocol::settings::{Retention, SettingChange, SettingError, retention_change};
-use raft_server_protocol::space::SpaceMonitor;
-use raft_server_protocol::wire::{
-    LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse,
-};
+use raft_server_protocol::settings::{Retention, SettingError, retention_change, store_settings};
+use raft_server_protocol::wire::{Refusal, RequestBody, ResponseBody};
 use raft_server_store::KvReader;
-use raft_server_store::access::Grants;
+use raft_server_store::access::{Access, Grants};
 use raft_server_store::etcd_types::store::Account;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::client::{ChargedResponse, Client, corrected};
 use super::commands::{CommandError, Commands};
-use super::config::{ClientApiConfig, MemberAddresses};
+use super::config::ClientApiConfig;
 use super::disk_reads::DiskReads;
-use super::explain::explain;
-use super::members::{Members, change_of};
 use super::reads::PassedBarrier;
-use super::refusals::{for_client, invalid};
 use super::response_size::output_bytes_max;
 use super::status::status;
-use super::{admission, settings, timing};
-use crate::service::{
-    Candidate, Compaction, ConnectionBudget, NoOutput, Refused, Retry, SAVE_PART_BYTES, Saves,
-    Services,
-};
+use super::{admission, timing};
+use crate::service::{Candidate, Compaction, NoOutput, Refused, Retry, Services};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
 pub(super) struct Service {
-    cluster: ClusterId,
-    node_id: NodeId,
-    members: Members,
-    limits: Limits,
-    space: Option<Arc<SpaceMonitor>>,
+    pub(super) admin: Arc<Administration>,
+    pub(super) access: Access,
+    pub(super) limits: Limits,
     node: NodeHandle,
     commands: Commands,
     reader: KvReader,
     disk_reads: DiskReads,
-    saves: Saves,
+
     services: Services,
 }
 
@@ -55,27 +45,23 @@ impl Service {
     pub(super) fn new(config: &ClientApiConfig, services: Services) -> Self {
         let (node, reader) =
             (services.replica().node().clone(), services.replica().reader().clone());
+        let saves = services.backups().saves().clone();
         Self {
-            cluster: config.cluster,
-            node_id: config.node,
-            members: Members::new(&node, config.members.clone()),
+            admin: Arc::new(Administration::new(config.clone().into_port(), node.clone(), saves)),
+            access: config.access.clone(),
             limits: config.limits,
-            space: config.space.clone(),
+
             commands: Commands::new(services.clone(), config.retries_commands),
             node,
             disk_reads: DiskReads::new(services.replica().read_threads().clone()),
             reader,
-            saves: services.backups().saves().clone(),
+
             services,
         }
     }
 
     pub(super) const fn services(&self) -> &Services {
         &self.services
-    }
-
-    pub(super) fn set_members(&self, members: BTreeMap<NodeId, MemberAddresses>) {
-        self.members.set_listed(members);
     }
 
     pub(super) const fn disk_reads(&self) -> &DiskReads {
@@ -87,23 +73,14 @@ impl Service {
     }
 
     /// A client with these rights and this budget.
-    pub(super) const fn client<'a>(
+    pub(super) fn client<'a>(
         &'a self,
         identity: &'a PeerIdentity,
         grants: &'a Grants,
         budget: &'a ConnectionBudget,
     ) -> Client<'a> {
-        let Self { services, limits, members, disk_reads, .. } = self;
-        Client { identity, grants, budget, services, limits, members, disk_reads }
-    }
-
-    pub(super) const fn saves(&self) -> &Saves {
-        &self.saves
-    }
-
-    /// The client addresses of the members.
-    pub(super) fn client_addresses(&self) -> Vec<(NodeId, String)> {
-        self.members.client_addresses()
+        let Self { services, limits, admin, disk_reads, .. } = self;
+        Client { identity, grants, budget, services, limits, admin, disk_reads }
     }
 
     /// Serves one request, if the client may make it. The memory of the response is charged to the budget
@@ -135,6 +112,7 @@ impl Service {
         {
             return (refused, None);
         }
+        let administer = || Box::pin(self.admin.respond(body, client.identity, client.budget));
         match body {
             RequestBody::Command(command) => self.command(client, command).await,
             RequestBody::Range { request, consistency } => {
@@ -148,32 +126,28 @@ impl Service {
             // Futures that few requests need are boxed: every request would take their memory, and the time to
             // move it.
             RequestBody::Status => {
-                let status = status(self.cluster, &self.node, &self.reader, self.space.as_deref());
+                let status = status(&self.node, &self.reader, self.admin.config.space.as_deref());
                 (ResponseBody::Status(Box::new(Box::pin(status).await)), None)
             }
-            RequestBody::Members => {
-                let status = Box::pin(self.node.status()).await;
-                (ResponseBody::Members(self.members.reports(&status)), None)
-            }
-            RequestBody::Membership => {
-                let status = Box::pin(self.node.status()).await;
-                (ResponseBody::Membership(self.members.report(&status)), None)
-            }
-            RequestBody::ChangeMembership { change, if_version } => {
-                (Box::pin(self.change_membership(change.clone(), *if_version)).await, None)
-            }
             RequestBody::Settings => {
-                let report = Box::pin(settings::report(&self.services, &self.disk_reads)).await;
-                (report.map_or_else(ResponseBody::Refused, ResponseBody::Settings), None)
+                (Box::pin(self.settings()).await.unwrap_or_else(ResponseBody::Refused), None)
             }
             RequestBody::ChangeSettings { changes, if_version } => {
-                (Box::pin(self.change_settings(changes, *if_version)).await, None)
+                match retention_change(changes) {
+                    None => administer().await,
+                    Some(Ok(kept)) if if_version.is_none() => {
+                        (Box::pin(self.retain(kept)).await, None)
+                    }
+                    Some(Ok(_)) => (invalid(&SettingError::RetentionWithOthers), None),
+                    Some(Err(error)) => (invalid(&error), None),
+                }
             }
-            RequestBody::Transfer { to } => (Box::pin(self.transfer(*to)).await, None),
-            RequestBody::Explain => {
-                (ResponseBody::Explanation(Box::new(Box::pin(explain(&self.node)).await)), None)
-            }
-            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, client)).await,
+            RequestBody::Members
+            | RequestBody::Membership
+            | RequestBody::ChangeMembership { .. }
+            | RequestBody::Transfer { .. }
+            | RequestBody::Explain
+            | RequestBody::Snapshot(_) => administer().await,
         }
     }
 
@@ -199,7 +173,7 @@ impl Service {
         let candidate = Candidate::Native { grants, budget, command, output_bytes_max };
         let mut passed = match self.services.gate().pass_gate(candidate).await {
             Ok(passed) => passed,
-            Err(refused) => return (Box::pin(self.refuse(client, command, refused)).await, None),
+            Err(refused) => return (Box::pin(self.refuse(command, refused)).await, None),
         };
         let (grants, account) =
             passed.user.as_ref().map_or((grants, None), |(it, account)| (it, Some(account)));
@@ -210,24 +184,6 @@ impl Service {
             return (invalid(&denied), None);
         }
         corrected(response, passed.room.take())
-    }
-
-    async fn snapshot(&self, request: &SnapshotRequest, client: &Client<'_>) -> ChargedResponse {
-        let (response, charge) = match *request {
-            SnapshotRequest::CompactLog => {
-                let response = match self.node.compact().await {
-                    Ok(first_index) => SnapshotResponse::Compacted { first_index },
-                    Err(error) => SnapshotResponse::Failed { reason: error.to_string() },
-                };
-                (response, None)
-            }
-            SnapshotRequest::Begin => (self.saves.begin(client.identity, &self.node).await, None),
-            SnapshotRequest::Read { id, offset } => {
-                let charge = client.budget.charge(SAVE_PART_BYTES as u64).await;
-                (self.saves.read(client.identity, id, offset).await, charge)
-            }
-        };
-        corrected(ResponseBody::Snapshot(response), charge)
     }
 
     async fn propose(
@@ -255,30 +211,17 @@ impl Service {
                 return ResponseBody::Failed { reason: format!("unreadable output: {error}") };
             }
         };
-        match error {
-            ProposeError::Refused(refusal) => ResponseBody::Refused(self.refusal(refusal)),
-            ProposeError::Unknown { leader } => {
-                ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
-            }
-            ProposeError::ApplyFailed { .. } => ResponseBody::Failed { reason: error.to_string() },
-            // The client turns to another node.
-            ProposeError::Restoring { .. } => {
-                ResponseBody::Refused(Refusal::Unreadable { reason: error.to_string() })
-            }
-            ProposeError::Stopped => ResponseBody::Refused(Refusal::Stopped),
-            // Nothing says that the command had no effect.
-            ProposeError::OtherTerm { .. } | _ => ResponseBody::Unknown { leader: None },
-        }
+        self.admin.without_output(&error)
     }
 
     /// The response to a command that has not passed the gate.
-    async fn refuse(&self, client: &Client<'_>, command: &Command, why: Refused) -> ResponseBody {
+    async fn refuse(&self, command: &Command, why: Refused) -> ResponseBody {
         ResponseBody::Refused(match why {
             Refused::Denied(denied) => return invalid(&denied),
             Refused::TooMuchWork(refusal) => return self.refuse_for_cost(command, refusal).await,
             Refused::Alarm(alarm) => admission::refusal_for_alarm(alarm),
             Refused::NoTurn => admission::no_turn(),
-            Refused::Behind(error) => client.refusal_of_read(error),
+            Refused::Behind(error) => self.admin.refusal_of_read(error),
             Refused::Other(error) => admission::unavailable(&error),
         })
     }
@@ -286,7 +229,7 @@ impl Service {
     async fn refuse_for_cost(&self, command: &Command, refusal: StoreRefusal) -> ResponseBody {
         if self.node.leadership().role != RoleKind::Leader {
             // The state of this node may be an old one.
-            let refusal = match self.other_leader() {
+            let refusal = match self.admin.other_leader() {
                 Some(leader) => Refusal::NotLeader { leader },
                 None => Refusal::NoLeader,
             };
@@ -313,53 +256,13 @@ impl Service {
         response
     }
 
-    async fn transfer(&self, to: Option<NodeId>) -> ResponseBody {
-        // A retry of a request whose response was lost finds that the target leads.
-        let leads = self.node.leadership().role == RoleKind::Leader;
-        if leads && to == Some(self.node_id) {
-            return ResponseBody::Transferred { leader: self.node_id };
-        }
-        match self.node.transfer_leadership(to).await {
-            Ok(leader) => ResponseBody::Transferred { leader },
-            Err(TransferError::Refused(refusal)) => ResponseBody::Refused(self.refusal(refusal)),
-            Err(TransferError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
-            Err(error) => {
-                ResponseBody::Refused(Refusal::NotTransferred { reason: error.to_string() })
-            }
-        }
-    }
-
-    async fn change_membership(
-        &self,
-        change: MemberChange,
-        if_version: Option<LogIndex>,
-    ) -> ResponseBody {
-        // Only the leader knows the membership that the change is made to.
-        if self.node.leadership().role == RoleKind::Leader
-            && let Err(shared) = self.members.check_addresses(&change)
-        {
-            let reason = shared.to_string();
-            return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
-        }
-        let changed = self.node.change_membership(change_of(change), if_version).await;
-        self.membership_changed(changed)
-    }
-
-    async fn change_settings(
-        &self,
-        changes: &[SettingChange],
-        if_version: Option<LogIndex>,
-    ) -> ResponseBody {
-        match retention_change(changes) {
-            None => {}
-            Some(Ok(retention)) if if_version.is_none() => return self.retain(retention).await,
-            Some(Ok(_)) => return invalid(&SettingError::RetentionWithOthers),
-            Some(Err(error)) => return invalid(&error),
-        }
-        match settings::change(&self.node, changes, if_version).await {
-            Ok(changed) => self.membership_changed(changed),
-            Err(error) => ResponseBody::Refused(Refusal::Invalid { reason: error.to_string() }),
-        }
+    async fn settings(&self) -> Result<ResponseBody, Refusal> {
+        let of_store = store_settings(&self.disk_reads.session_limits().await?).into_iter();
+        let mut report = settings_report(&self.node).await;
+        report.settings.extend(
+            of_store.chain(self.services.compaction().retention_settings()).map(Into::into),
+        );
+        Ok(ResponseBody::Settings(report))
     }
 
     async fn retain(&self, retention: Option<Retention>) -> ResponseBody {
@@ -374,33 +277,6 @@ impl Service {
             }
             Err(failure) => self.without_output(CommandError::NoOutput(failure)),
         }
-    }
-
-    fn membership_changed(&self, changed: Result<LogIndex, ChangeMembershipError>) -> ResponseBody {
-        match changed {
-            Ok(version) => ResponseBody::MembershipChanged { version },
-            Err(ChangeMembershipError::Refused(refusal)) => {
-                ResponseBody::Refused(self.refusal(refusal))
-            }
-            Err(ChangeMembershipError::Unknown { leader }) => {
-                ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
-            }
-            Err(ChangeMembershipError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
-            Err(ChangeMembershipError::QuorumAtRisk(risk)) => {
-                ResponseBody::Refused(Refusal::MembershipNotChanged { reason: risk.to_string() })
-            }
-            Err(_) => ResponseBody::Unknown { leader: None },
-        }
-    }
-
-    /// The leader, if this node knows that it is another one.
-    pub(super) fn other_leader(&self) -> Option<LeaderHint> {
-        let leader = self.node.leadership().leader.filter(|leader| *leader != self.node_id)?;
-        Some(self.members.hint(leader))
-    }
-
-    fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {
-        for_client(refusal, |leader| self.members.hint(leader))
     }
 }
 

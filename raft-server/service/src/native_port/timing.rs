@@ -1,9 +1,8 @@
 //! What reports tell about the requests of this port.
 
+use raft_server_port::timing::note_key;
 use raft_server_protocol::commands::{KeyRange, Op};
 use raft_server_protocol::wire::{Call, Reply, RequestBody, ResponseBody};
-
-use crate::timing::note_key;
 
 /// The name of a read.
 pub(super) const RANGE: &str = "Range";

@@ -95,7 +95,9 @@ impl Accounts {
             self.replica.config.options.signed_tokens.as_ref().zip(account.as_ref())
         {
             // If the password has changed meanwhile, the token has the generation of the old one.
-            let token = tokens.issue(account, revision, unix_seconds())?;
+            let token = tokens.issue((&account.user, account.generation), revision, unix_seconds());
+            let verify_only = "auth: token signing attempted with verify-only key";
+            let token = token.ok_or_else(|| Error::new(Code::Unknown, verify_only))?;
             return Ok(AuthenticateResponse { header: self.replica.header(), token });
         }
         let random =

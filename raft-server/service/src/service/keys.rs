@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use prost::Message;
+use raft_server_port::timing;
 use raft_server_protocol::commands::SessionSerial;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::request_op::Request;
@@ -34,7 +35,6 @@ use super::read_threads::{ReadKind, Turn};
 use super::replica::{Replica, ended};
 use super::room::Room;
 use super::versions::Versions;
-use crate::timing;
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
 pub(super) const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);

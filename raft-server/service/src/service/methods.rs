@@ -2,6 +2,7 @@
 
 use futures_util::Stream;
 use raft_core::LogIndex;
+use raft_server_port::timing::MemberTimes;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{
     AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse,
@@ -20,7 +21,6 @@ use raft_server_store::etcd_types::store::auth_change::Change;
 use super::auth::caller::Caller;
 use super::handle::Services;
 use super::keys::RangeParts;
-use crate::timing::MemberTimes;
 
 impl Services {
     /// Reads a range. The keys of a large one follow in parts.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::NodeId;
+use raft_server_port::probes::Check;
 use raft_server_protocol::settings::ReplicatedSetting;
 use raft_server_store::StoreFigures;
 use raft_server_store::etcd_types::{Code, Error};
@@ -12,7 +13,6 @@ use raft_server_store::etcd_types::{Code, Error};
 use super::corruption::alarm::state_problem;
 use super::gate::quota::quota_problem;
 use super::handle::Services;
-use super::health::probes::Check;
 use super::parts::SharedParts;
 use super::replica::call_counts::MethodStatus;
 
@@ -84,7 +84,6 @@ impl Services {
 
 impl ServicesMonitor {
     /// Runs a check of a probe.
-    #[doc(hidden)]
     pub async fn check(&self, check: Check) -> Result<(), String> {
         let parts = self.0.upgrade().ok_or_else(|| Error::STOPPED.to_string())?;
         parts.health.counted_check(check).await
@@ -101,7 +100,6 @@ impl ServicesMonitor {
     }
 
     /// Waits until the store has the client URLs of this member. The caller limits the time.
-    #[doc(hidden)]
     pub async fn until_published(&self) {
         let Some(parts) = self.0.upgrade() else { return };
         let own = parts.replica.config.node;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raft_server_port::budgets::Budget;
 use raft_server_protocol::commands::HashResult;
 use tokio::sync::watch;
 
@@ -9,7 +10,6 @@ use super::accounts::Accounts;
 use super::auth::Auth;
 use super::backups::Backups;
 use super::base::Base;
-use super::budgets::amounts::Budget;
 use super::compaction::Compaction;
 use super::corruption::Corruption;
 use super::following::Following;

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_server_port::budgets::{Charge, Class, ConnectionBudget, Fit, while_moving};
 use raft_server_store::etcd_types::Error;
 
 use super::auth::caller::Caller;
-use super::budgets::amounts::Fit;
-use super::budgets::message_budgets::{Charge, Class, ConnectionBudget};
-use super::budgets::patience::while_moving;
 
 /// Responses up to this length count for no budget: their streams take as much.
 pub(crate) const UNCHARGED_BYTES: usize = 4 << 10;

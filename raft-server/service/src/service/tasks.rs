@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use raft_core::NodeId;
 use raft_server_node::NodeHandle;
+use raft_server_port::budgets::Budget;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
@@ -14,7 +15,6 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::budgets::amounts::Budget;
 use super::handle::Services;
 use super::leases::renewals::Renewals;
 use super::leases::timer::Question;

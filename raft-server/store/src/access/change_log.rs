@@ -13,7 +13,6 @@ const SHOWN_MAX: usize = 100;
 
 impl Change {
     /// What it requests, such as `add user "web"`.
-    #[doc(hidden)]
     #[must_use]
     pub fn describe(&self) -> String {
         match self {
@@ -47,7 +46,6 @@ impl Change {
 }
 
 /// The beginning of a name that a client has chosen, escaped and in quotes.
-#[doc(hidden)]
 #[must_use]
 pub fn quoted_name(name: &str) -> String {
     let shown: String = name.chars().take(SHOWN_MAX).collect();

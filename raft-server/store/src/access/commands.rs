@@ -14,7 +14,6 @@ const TARGET: &str = "raft_server::kv::access::commands";
 
 impl Grants {
     /// Checks an operation, without the keys of the leases that it names.
-    #[doc(hidden)]
     pub fn permit_command(&self, op: &Op) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());
@@ -35,13 +34,11 @@ impl Grants {
 
     /// Checks that the client may grant and renew leases. Every user may, as in etcd, so only the roles in the
     /// configuration decide.
-    #[doc(hidden)]
     pub fn permit_holding_leases(&self) -> Result<(), Denied> {
         self.with_user(None).require(Right::WriteSome)
     }
 
     /// Both branches count, and a comparison reads its keys.
-    #[doc(hidden)]
     pub fn permit_txn(&self, txn: &TxnRequest) -> Result<(), Denied> {
         txn.compare.iter().try_for_each(|it| self.permit_read(&it.key, &it.range_end))?;
         txn.ops().try_for_each(|op| match op {
@@ -52,7 +49,6 @@ impl Grants {
         })
     }
 
-    #[doc(hidden)]
     pub fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());

@@ -6,11 +6,12 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
 };
+use raft_server_protocol::roles::{Role, name_of};
 use raft_server_protocol::wire::{RequestBody, SnapshotRequest};
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::denied::{CONFIGURATION, Denied, Right, USERS};
-use super::role::{Role, name_of, permits};
+use super::role::permits;
 use super::user_rights::UserRights;
 
 /// Clients read whether this key exists to learn the newest revision, which is no secret.
@@ -40,7 +41,6 @@ impl Access {
     }
 
     /// The rights of the holder of a certificate with this name, which is not empty.
-    #[doc(hidden)]
     pub fn grants_by_name(&self, client: String) -> Grants {
         let applies = |role: &&Role| role.applies_to(&client);
         let roles = self.0.as_ref().map(|roles| roles.iter().filter(applies).cloned().collect());
@@ -61,25 +61,21 @@ pub struct Grants {
 
 impl Grants {
     /// The rights of a user alone, for the store: the configuration of a node decides no command.
-    #[doc(hidden)]
     pub const fn of_user(user: Option<Arc<UserRights>>) -> Self {
         Self { client: String::new(), roles: None, user }
     }
 
     /// These rights, as far as a user has them too.
-    #[doc(hidden)]
     pub fn with_user(&self, user: Option<Arc<UserRights>>) -> Self {
         Self { user, ..self.clone() }
     }
 
     /// The name in the certificate of the client.
-    #[doc(hidden)]
     pub fn certificate(&self) -> Option<&str> {
         Some(self.client.as_str()).filter(|name| !name.is_empty())
     }
 
     /// Whether no check can fail.
-    #[doc(hidden)]
     pub fn is_unrestricted(&self) -> bool {
         self.roles.is_none() && self.user.as_ref().is_none_or(|user| user.is_root())
     }
@@ -93,26 +89,13 @@ impl Grants {
         if self.is_unrestricted() {
             return Ok(());
         }
-        match request {
-            RequestBody::Command(command) => self.permit_op(&command.op),
-            RequestBody::Range { request, .. } => self.permit_range(request),
-            RequestBody::Status
-            | RequestBody::Members
-            | RequestBody::Ping
-            | RequestBody::Explain
-            | RequestBody::Membership
-            | RequestBody::Settings => Ok(()),
-            RequestBody::Transfer { .. } => self.permit_administration("transfer the leadership"),
-            RequestBody::ChangeMembership { .. } => {
-                self.permit_administration("change the members")
-            }
-            RequestBody::ChangeSettings { .. } => self.permit_administration("change settings"),
-            RequestBody::Snapshot(SnapshotRequest::CompactLog) => {
-                self.permit_administration("compact the log")
-            }
-            RequestBody::Snapshot(SnapshotRequest::Begin | SnapshotRequest::Read { .. }) => {
+        match (request, request.administration()) {
+            (RequestBody::Command(command), _) => self.permit_op(&command.op),
+            (RequestBody::Range { request, .. }, _) => self.permit_range(request),
+            (RequestBody::Snapshot(it), _) if *it != SnapshotRequest::CompactLog => {
                 self.permit_snapshot()
             }
+            (_, action) => action.map_or(Ok(()), |action| self.permit_administration(action)),
         }
     }
 
@@ -232,7 +215,6 @@ impl Grants {
         if returns_previous { self.require(Right::Read(keys.clone())) } else { Ok(()) }
     }
 
-    #[doc(hidden)]
     pub fn require(&self, right: Right) -> Result<(), Denied> {
         if self.user.as_ref().is_some_and(|user| !user.has(&right)) {
             return Err(Denied { client: self.client.clone(), right, source_of_rights: USERS });
@@ -271,17 +253,11 @@ mod tests {
 
     /// `web` reads `a/` and `shared/`, and writes `a/`. `operator` administers. Everyone reads `shared/`.
     fn access() -> Access {
-        let role = Role::default();
-        Access::of_roles(vec![
-            Role {
-                clients: texts(&["web"]),
-                read: texts(&["a/"]),
-                write: texts(&["a/"]),
-                ..role.clone()
-            },
-            Role { clients: texts(&["operator"]), administer: true, ..role.clone() },
-            Role { clients: texts(&["*"]), read: texts(&["shared/"]), ..role },
-        ])
+        let [mut web, mut operator, mut all] = <[Role; 3]>::default();
+        (web.clients, web.read, web.write) = (texts(&["web"]), texts(&["a/"]), texts(&["a/"]));
+        (operator.clients, operator.administer) = (texts(&["operator"]), true);
+        (all.clients, all.read) = (texts(&["*"]), texts(&["shared/"]));
+        Access::of_roles(vec![web, operator, all])
     }
 
     fn put(key: &'static str, prev_kv: bool) -> Put {

@@ -18,6 +18,6 @@ pub(crate) use change_log::log_change;
 pub use change_log::quoted_name;
 pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
-pub use role::Role;
+pub use raft_server_protocol::roles::Role;
 pub use user_rights::UserRights;
 pub use users::{Changed, LOCKED, ROOT, Users};

@@ -1,51 +1,6 @@
-//! Roles: rights, and the clients that have them.
+//! The keys that the prefixes of a role cover.
 
 use raft_server_protocol::commands::KeyRange;
-use raft_transport_quic::tls::PeerIdentity;
-
-/// Rights, and the clients that have them.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
-pub struct Role {
-    /// The names in the certificates of its clients: `web` for `raft://<cluster>/client/web`, `node/3`
-    /// for the certificate of node 3, and `*` for every certificate of the cluster.
-    pub clients: Vec<String>,
-    /// Keys that begin with one of these prefixes may be read. The empty prefix permits all keys.
-    pub read: Vec<String>,
-    /// Keys that begin with one of these prefixes may be written and deleted.
-    pub write: Vec<String>,
-    /// Whether the members, the settings, the leader and the history of the store may be changed.
-    pub administer: bool,
-}
-
-impl Role {
-    /// The name that stands for every certificate.
-    pub const EVERYONE: &str = "*";
-
-    /// Whether a name can be that of a certificate, or stands for all.
-    #[must_use]
-    pub fn is_client_name(name: &str) -> bool {
-        let holder = match name.strip_prefix("node/") {
-            Some(_) => name.to_owned(),
-            None => format!("client/{name}"),
-        };
-        let cluster = raft_core::ClusterId::default();
-        name == Self::EVERYONE
-            || format!("raft://{cluster}/{holder}").parse::<PeerIdentity>().is_ok()
-    }
-
-    pub(super) fn applies_to(&self, name: &str) -> bool {
-        self.clients.iter().any(|client| client == Self::EVERYONE || client == name)
-    }
-}
-
-/// The name of a certificate's holder in roles.
-pub(super) fn name_of(holder: &PeerIdentity) -> String {
-    match holder {
-        PeerIdentity::Client { name, .. } => name.clone(),
-        PeerIdentity::Node { node, .. } => format!("node/{node}"),
-    }
-}
 
 /// Whether one of the prefixes permits every key of a range.
 pub(super) fn permits(prefixes: &[String], range: &KeyRange) -> bool {
@@ -66,6 +21,7 @@ pub(super) fn permits(prefixes: &[String], range: &KeyRange) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::Role;
 
     #[test]
     fn prefix_permits_the_ranges_within_it() {

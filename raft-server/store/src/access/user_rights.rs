@@ -9,7 +9,6 @@ use crate::etcd_types::{Interval, key_range};
 
 /// What the roles of a user permit together. The default permits nothing.
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct UserRights {
     is_root: bool,
     /// Ascending, with keys between any two.

@@ -12,16 +12,13 @@ use crate::etcd_types::store::{Account, Role, User};
 use crate::etcd_types::{Error, Interval, key_range};
 
 /// The user that must exist while authentication is enabled, and the role that has every right.
-#[doc(hidden)]
 pub const ROOT: &str = "root";
 /// In place of the hash of a password that was emptied. No password matches it, in any release. An empty hash is that
 /// of a user who was added without a password, and never gets one.
-#[doc(hidden)]
 pub const LOCKED: &str = "!";
 
 /// The users and roles of the store.
 #[derive(Clone, Default, Debug)]
-#[doc(hidden)]
 pub struct Users {
     pub is_enabled: bool,
     /// Rises with every change of users and roles. It may stay the same when `is_enabled` is set.
@@ -34,7 +31,6 @@ pub struct Users {
 
 /// The records that a change has written or removed.
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct Changed {
     pub users: Vec<String>,
     pub role: Option<String>,

@@ -12,22 +12,18 @@ use super::generated::etcd::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 use super::keys::{Interval, key_range};
 
 /// The longest request that enters the log, unless a node has another limit.
-#[doc(hidden)]
 pub const REQUEST_BYTES_MAX: usize = 3 << 19;
 /// The same for the longest list of a transaction. A nested one has what the longest list around it leaves.
-#[doc(hidden)]
 pub const OPS_MAX: usize = 128;
 /// The most operations at all depths together, unless two full branches have more.
 const ALL_OPS_MAX: usize = 8192 + OPS_MAX;
 /// The most transactions within each other. Decoders of protocol buffers stop at about 50.
 pub(super) const DEPTH_MAX: usize = 32;
 
-#[doc(hidden)]
 pub const fn check_key(key: &[u8]) -> Result<(), Error> {
     if key.is_empty() { Err(Error::EMPTY_KEY) } else { Ok(()) }
 }
 
-#[doc(hidden)]
 pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     check_key(&range.key)?;
     let is_known = SortOrder::try_from(range.sort_order).is_ok()
@@ -35,7 +31,6 @@ pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     if is_known { Ok(()) } else { Err(Error::INVALID_SORT) }
 }
 
-#[doc(hidden)]
 pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     check_key(&put.key)?;
     if put.ignore_value && !put.value.is_empty() {
@@ -47,7 +42,6 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     Ok(())
 }
 
-#[doc(hidden)]
 pub fn check_txn(txn: &TxnRequest, ops_max: usize) -> Result<(), Error> {
     check_lists(txn, ops_max, DEPTH_MAX)?;
     if count_ops(txn) > ALL_OPS_MAX.max(ops_max.saturating_mul(2)) {

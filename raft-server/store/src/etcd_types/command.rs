@@ -14,7 +14,6 @@ use super::generated::store::output::Outcome;
 use super::generated::store::{Command, Output};
 
 /// The version of the command rules: the first byte of a command and of its output.
-#[doc(hidden)]
 pub const VERSION: u8 = 3;
 
 impl Command {
@@ -66,7 +65,6 @@ impl Output {
     }
 
     /// The keys that a deletion or a transaction has deleted.
-    #[doc(hidden)]
     pub fn deleted_keys(&self) -> u64 {
         match &self.outcome {
             Some(Outcome::DeleteRange(delete)) => delete.deleted.unsigned_abs(),
@@ -78,7 +76,6 @@ impl Output {
 
 impl Op {
     /// What the operation does to the disk, for a node that is short of space.
-    #[doc(hidden)]
     pub fn space_use(&self) -> SpaceUse {
         match self {
             Self::Put(_) | Self::Grant(_) | Self::Checked(_) => SpaceUse::Writes,

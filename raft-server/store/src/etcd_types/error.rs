@@ -21,7 +21,6 @@ impl Error {
     }
 
     /// A failure of this node: another one may serve the call.
-    #[doc(hidden)]
     pub fn unavailable(cause: &dyn std::fmt::Display) -> Self {
         Self::new(Code::Unavailable, cause.to_string())
     }

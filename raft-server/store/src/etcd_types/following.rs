@@ -9,21 +9,17 @@ use super::generated::follow::step::Action;
 use super::generated::follow::{Part, Step};
 
 /// The longest part of a step. The etcd port takes it whatever its limit for requests is.
-#[doc(hidden)]
 pub const PART_BYTES_MAX: usize = 448 << 10;
 /// The longest step, and so the most that one revision of the source may change. A part of the rules of version 4.
-#[doc(hidden)]
 pub const STEP_BYTES_MAX: u64 = 256 << 20;
 
 impl Step {
     /// The parts in which it is sent.
-    #[doc(hidden)]
     pub fn parts(&self) -> Vec<Part> {
         Self::split(self.encode_to_vec())
     }
 
     /// The parts of the step with these encoded `Events`. Decoded, small events take several times the memory.
-    #[doc(hidden)]
     pub fn parts_of_events(events: &[u8]) -> Vec<Part> {
         const KEY_OF_EVENTS: u8 = 0x0a;
         let mut step = vec![KEY_OF_EVENTS];
@@ -52,7 +48,6 @@ impl Part {
     }
 
     /// What it does to the disk, for a node that is short of space.
-    #[doc(hidden)]
     pub fn space_use(&self) -> SpaceUse {
         const SHORT_BYTES: u64 = 32;
         let is_short = self.offset == 0 && self.end() == self.step_bytes.min(SHORT_BYTES);
@@ -68,7 +63,6 @@ impl Part {
 
 impl Error {
     /// The refusal of a client's write before the cut-over.
-    #[doc(hidden)]
     pub fn following() -> Self {
         const TEXT: &str = "this cluster follows another one, and takes no writes until `raft-server import \
                             --finish`";
@@ -76,7 +70,6 @@ impl Error {
     }
 
     /// The refusal of a step after it.
-    #[doc(hidden)]
     pub fn not_following() -> Self {
         const TEXT: &str = "this cluster follows no other one: its cut-over is finished, or its members were not \
                             imported with --follow";

@@ -13,7 +13,6 @@
 pub use raft_server_etcd_client::messages as etcd;
 
 /// The messages, commands and records of a cluster that follows a source.
-#[doc(hidden)]
 pub mod follow {
     include!(concat!(env!("OUT_DIR"), "/follow.rs"));
     include!(concat!(env!("OUT_DIR"), "/follow.serde.rs"));

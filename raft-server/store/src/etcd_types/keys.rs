@@ -1,8 +1,7 @@
 //! Ranges of keys, revisions and leases as the messages state them.
 
-use std::num::NonZeroI64;
-
 use std::cmp::Ordering;
+use std::num::NonZeroI64;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -11,12 +10,10 @@ use raft_server_protocol::commands::{KeyRange, Revision};
 use super::generated::etcd::ResponseHeader;
 
 /// The id of a lease. Messages have zero for none.
-#[doc(hidden)]
 pub type LeaseId = NonZeroI64;
 
 /// The keys from `start`, included, to `end`, excluded: a [`KeyRange`] whose end is computed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[doc(hidden)]
 pub struct Interval {
     pub start: Bytes,
     pub end: Option<Bytes>,
@@ -48,7 +45,6 @@ impl Interval {
 }
 
 /// The keys that the fields `key` and `range_end` select.
-#[doc(hidden)]
 pub fn key_range(key: &Bytes, range_end: &Bytes) -> KeyRange {
     match &range_end[..] {
         [] => KeyRange::Key(key.clone()),
@@ -58,13 +54,11 @@ pub fn key_range(key: &Bytes, range_end: &Bytes) -> KeyRange {
 }
 
 /// The lowest key above `key`.
-#[doc(hidden)]
 pub fn successor(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
 /// The revision that a field names; `None` stands for the newest.
-#[doc(hidden)]
 pub fn revision_of(field: i64) -> Option<Revision> {
     u64::try_from(field).ok().filter(|revision| *revision > 0).map(Revision)
 }

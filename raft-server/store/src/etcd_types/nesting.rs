@@ -13,7 +13,6 @@ const BRANCHES: [u32; 2] = [2, 3];
 const NESTED: u32 = 4;
 
 /// Checks the binary form of a transaction. What is damaged is left to the decoder.
-#[doc(hidden)]
 pub fn check_nesting(txn: &[u8], ops_max: usize) -> Result<(), Error> {
     count_parts(txn, DEPTH_MAX, &mut PARTS_MAX.max(ops_max.saturating_mul(3)))
 }

@@ -14,12 +14,10 @@ use raft_server_protocol::commands::{SessionId, SessionSerial};
 use raft_server_protocol::settings::Retention;
 
 /// The name under which the members agree on the version of the command rules.
-#[doc(hidden)]
 pub const COMMAND_RULES: &str = "command-rules";
 
 /// A command that release 0.1.1 stops at.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Version4 {
     /// Skips so many revisions after a recovery, and compacts all before them.
     ///

@@ -12,7 +12,6 @@ use crate::etcd_types;
 
 /// A command that release 0.1.2 stops at.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct Version5(pub Bytes);
 
 impl Version5 {

@@ -28,7 +28,6 @@ use crate::tables::table_set::decode;
 const TARGET: &str = "raft_server::kv::state_machine::digests";
 
 /// The digest of a store that fails its own checksums, or has a record that does not decode. No other has its value.
-#[doc(hidden)]
 pub const DAMAGED_DIGEST: StateDigest = StateDigest { version: VERSION, value: u64::MAX };
 
 /// Rises when the digest of a state changes, also by a new field in a record that an earlier release drops.
@@ -41,7 +40,6 @@ const STEP_BYTES: u64 = 1 << 20;
 const RECORD_BYTES: u64 = 128;
 
 /// How long the digest of a store of this size takes, approximately, if its disk is fast and its values are large.
-#[doc(hidden)]
 #[must_use]
 pub const fn digest_time(size_bytes: u64) -> Duration {
     Duration::from_millis(size_bytes / (BYTES_PER_SECOND / 1000))

@@ -35,7 +35,6 @@ pub(super) struct Cost<'a> {
 }
 
 /// Whether the cost of an operation depends on the content of the store.
-#[doc(hidden)]
 pub fn has_ranges(op: &Op) -> bool {
     let is_range = |op: &TxnOp| Scan::of(op).is_some();
     match op {
@@ -50,7 +49,6 @@ impl KvReader {
     ///
     /// # Errors
     /// When the database fails.
-    #[doc(hidden)]
     pub fn refusal_for_cost(
         &self,
         op: &Op,

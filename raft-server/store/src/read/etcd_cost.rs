@@ -16,7 +16,6 @@ use crate::etcd_types::{key_range, revision_of};
 
 /// What a command reads: ranges, and single keys that it returns. Most commands have none.
 #[derive(Default)]
-#[doc(hidden)]
 #[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct CommandReads {
     /// Of each list of a transaction, with its comparisons. They may have another result when it is applied.
@@ -67,7 +66,6 @@ impl CommandReads {
 
 impl KvReader {
     /// The size of the output of a command at present, if it has no ranges and its keys are in memory.
-    #[doc(hidden)]
     pub fn output_bytes_in_memory(&self, reads: &CommandReads) -> Result<Option<u64>, ReadError> {
         let mut bytes_max = 0;
         for branch in &reads.branches {
@@ -87,7 +85,6 @@ impl KvReader {
 
     /// The size of the output of a command at present. It is refused if it is too much work for the log. May wait
     /// for the disk.
-    #[doc(hidden)]
     pub fn output_bytes(&self, reads: &CommandReads, work: &Work) -> Result<u64, CallError> {
         let database = self.database();
         let (snapshot, state, _hold) = database.held_snapshot()?;

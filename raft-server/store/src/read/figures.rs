@@ -49,13 +49,11 @@ impl KvReader {
 
     /// Begins to free the space of all compacted versions, however few they are. That reads the whole store, and
     /// continues if the future is dropped. The future ends with it, or when the store is closed or replaced.
-    #[doc(hidden)]
     pub fn sweep_fully(&self) -> impl Future<Output = ()> + Send + use<> {
         self.database().sweep_state().request()
     }
 
     /// Whether such a sweep is requested and has not ended.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_sweeping_fully(&self) -> bool {
         self.database().sweep_state().open_request().is_some()
@@ -63,7 +61,6 @@ impl KvReader {
 
     /// At least what such a sweep would free of the versions, and what the other records have grown by since the last
     /// one. It does not depend on estimates, and is `u64::MAX` while it is not known.
-    #[doc(hidden)]
     #[must_use]
     pub fn freeable_bytes_max(&self) -> u64 {
         let database = self.database();

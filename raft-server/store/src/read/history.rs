@@ -29,7 +29,6 @@ const PROBED_BYTES_MAX: usize = 4 << 20;
 
 /// The memory of the events in one read of the history.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct HistoryBytes {
     /// It ends with the revision in which they reach this.
     pub part: usize,
@@ -39,7 +38,6 @@ pub struct HistoryBytes {
 
 /// The events that a watch receives.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[doc(hidden)]
 pub struct EventFilter {
     pub keys: Interval,
     pub has_puts: bool,
@@ -57,7 +55,6 @@ impl EventFilter {
 
 /// A part of the history.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum History {
     /// All events up to this revision, in order.
     Events { events: Vec<Event>, up_to: Revision },
@@ -68,7 +65,6 @@ pub enum History {
 }
 
 /// A store of which one revision and all later ones stay readable.
-#[doc(hidden)]
 pub struct HeldStore {
     database: Arc<Database>,
     /// The oldest revision that can be read.
@@ -78,19 +74,16 @@ pub struct HeldStore {
 
 impl KvReader {
     /// Holds a revision, which may be compacted. `None` if it is removed.
-    #[doc(hidden)]
     pub fn hold(&self, oldest: Revision) -> Option<HeldStore> {
         HeldStore::new(self.database(), oldest)
     }
 
     /// Frees the memory with which watches catch up, if none has done so since the last call.
-    #[doc(hidden)]
     pub fn drop_unused_history(&self) {
         self.database().change_blocks().drop_if_unused();
     }
 
     /// Reads events from the revision `from` on, at most up to `up_to`, which is written. May wait for the disk.
-    #[doc(hidden)]
     pub fn history(
         &self,
         filter: &EventFilter,

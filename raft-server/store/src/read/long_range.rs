@@ -14,7 +14,6 @@ use crate::storage::holds::Hold;
 
 /// A range that is read in part. It does not keep the store open.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct LongRange {
     /// Its revision is `None` for the newest one at the first turn.
     request: RangeRequest,
@@ -26,7 +25,6 @@ pub struct LongRange {
 
 /// How far a range is read.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum RangeTurn {
     /// With the hold of its revision, if the bounds of a response have cut it short.
     Ended(QueryResult, Option<ListedRevision>),
@@ -35,7 +33,6 @@ pub enum RangeTurn {
 
 /// Keeps the revision of a listing readable for its next page. It does not keep the store open.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct ListedRevision(Revision, Hold);
 
 impl LongRange {
@@ -96,7 +93,6 @@ impl KvReader {
     ///
     /// # Errors
     /// When the database fails.
-    #[doc(hidden)]
     pub fn range_turn(&self, mut range: LongRange, work: &Work) -> Result<RangeTurn, ReadError> {
         let database = self.database();
         let ended =

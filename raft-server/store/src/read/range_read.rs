@@ -23,7 +23,6 @@ const PART_BYTES: usize = if cfg!(test) { 8 << 10 } else { 2 << 20 };
 const SHORT_PART_BYTES: usize = PART_BYTES / 32;
 
 /// A range whose keys are being selected and counted.
-#[doc(hidden)]
 #[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct RangeRead {
     request: RangeRequest,
@@ -33,7 +32,6 @@ pub struct RangeRead {
 }
 
 /// The keys of a response after its first part.
-#[doc(hidden)]
 #[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct RangeRest {
     request: RangeRequest,
@@ -51,7 +49,6 @@ type Ended = (RangeResponse, Option<RangeRest>);
 impl KvReader {
     /// Reads the newest version of one key from memory. `None` if the request is of another kind, or needs the
     /// disk.
-    #[doc(hidden)]
     pub fn etcd_range_in_memory(
         &self,
         request: &RangeRequest,
@@ -74,7 +71,6 @@ impl KvReader {
     }
 
     /// Fixes the revision of a range. May wait for the disk.
-    #[doc(hidden)]
     pub fn begin_range(&self, request: RangeRequest) -> Result<RangeRead, CallError> {
         let (database, keys) = (self.database(), key_range(&request.key, &request.range_end));
         let scan = Scan::begin(&database, &keys, revision_of(request.revision))?;

@@ -44,7 +44,6 @@ impl KvReader {
     }
 
     /// A reader that takes the disk for memory. What is in memory depends on the threads of RocksDB, which run in real time.
-    #[doc(hidden)]
     #[must_use]
     pub const fn simulated(mut self) -> Self {
         self.is_simulated = true;
@@ -52,7 +51,6 @@ impl KvReader {
     }
 
     /// Sets the place of this node among the members. They free space in turns, in that order.
-    #[doc(hidden)]
     pub fn set_rank(&self, rank: u64) {
         self.rank.set(rank);
     }
@@ -73,19 +71,16 @@ impl KvReader {
     }
 
     /// Reads the tables. No command is applied meanwhile, so `read` must be quick.
-    #[doc(hidden)]
     pub fn tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
         read(&self.database().tables())
     }
 
     /// A receiver that is notified after each flush of an upgraded store, and after a restore.
-    #[doc(hidden)]
     pub fn subscribe(&self) -> watch::Receiver<()> {
         self.shared.subscribe()
     }
 
     /// The same without the flushes that change only keys.
-    #[doc(hidden)]
     pub fn subscribe_to_tables(&self) -> watch::Receiver<()> {
         self.shared.subscribe_to_tables()
     }

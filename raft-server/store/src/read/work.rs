@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Whether the caller of a read still waits. Clones share the state.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Waiting(Arc<AtomicBool>);
 
 impl Waiting {
@@ -22,7 +21,6 @@ impl Waiting {
 /// What a read may still do: count work, not results, because deleted and superseded versions are read as
 /// well. None of it decides the outcome of a command in the log.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Work {
     pub keys: u64,
     pub bytes: u64,

@@ -8,7 +8,6 @@ use crate::etcd_types::store::Lease;
 pub(crate) const IMPORTED_OWNER: &str = "import";
 
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct LeaseTable {
     by_grant: BTreeMap<u64, Lease>,
     grants: HashMap<i64, u64>,

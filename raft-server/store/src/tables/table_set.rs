@@ -24,7 +24,6 @@ use crate::format::record_keys::{
 
 /// The tables in memory. They change when a command is applied, a moment before its keys can be read.
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct Tables {
     /// Changes after this revision are in the index of changes. `None` until the store is upgraded.
     pub(crate) indexed_after: Option<Revision>,

@@ -18,7 +18,6 @@ use crate::etcd_types::store::{Account, Login};
 const TOKENS_MAX: usize = 100_000;
 
 #[derive(Default, Debug)]
-#[doc(hidden)]
 pub struct Tokens {
     /// With the time of the last use at this node.
     by_digest: HashMap<Bytes, (Account, Mutex<Instant>)>,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, value_parser};
 use raft_server_client::load::Rate;
-use raft_server_daemon::config::{Size, Span};
+use raft_server_operations::config::{Size, Span};
+use raft_server_program::verbs::ClusterArgs;
 use raft_server_protocol::commands::Limits;
 
 use super::plan::{LoadSize, Plan};
-use crate::verbs::cluster_args::ClusterArgs;
 
 const HELP: &str = "\
 Without --rate this is a check: writes of 1 KiB at a fixed rate, and a verdict. It passes with 90 %

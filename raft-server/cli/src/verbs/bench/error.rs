@@ -2,11 +2,11 @@
 
 use raft_core::NodeId;
 use raft_server_client::Error;
-use raft_server_daemon::process::exit::{Cause, Failure};
-use raft_server_daemon::terminal::printable::one_line;
+use raft_server_operations::process::exit::{Cause, Failure};
+use raft_server_operations::terminal::printable::one_line;
+use raft_server_program::verbs::VerbError;
 
 use crate::output::size;
-use crate::verbs::outcome::VerbError;
 
 /// The failure of `bench`.
 #[derive(Debug, thiserror::Error)]

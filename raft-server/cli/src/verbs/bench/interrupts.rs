@@ -2,7 +2,7 @@
 
 use std::io;
 
-use raft_server_daemon::process::signals::Signals;
+use raft_server_operations::process::signals::Signals;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::verbs::locked_child::ignores_hangups;

@@ -4,14 +4,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use raft_server_client::{Client, Error};
+use raft_server_program::verbs::{VerbError, repeat};
 use raft_server_protocol::commands::{
     DeleteRange, KeyRange, Projection, Put, RangeRequest, Revision,
 };
 use raft_server_protocol::wire::Consistency;
 
 use super::error::BenchError;
-use crate::verbs::outcome::VerbError;
-use crate::verbs::repeat::repeat;
 
 /// Values are slices of random bytes, so that a disk cannot compress them. This is the range of their starts.
 const VALUE_STARTS: usize = 4 << 20;

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use raft_core::{NodeId, Term};
 use raft_server_client::Client;
+use raft_server_program::verbs::VerbError;
+use raft_server_program::verbs::admin::Admin;
+use raft_server_program::verbs::each_node::Responses;
+use raft_server_program::verbs::statuses::Statuses;
 use raft_server_protocol::space::SpaceReport;
 use raft_server_protocol::wire::StatusReport;
 use tokio::time::{Instant, sleep};
 
 use super::error::BenchError;
-use crate::verbs::admin::Admin;
-use crate::verbs::each_node::Responses;
-use crate::verbs::outcome::VerbError;
-use crate::verbs::statuses::Statuses;
 
 /// The time between two requests for the status of a node.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -9,12 +9,13 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use raft_server_client::Client;
 use raft_server_client::load::{Load, Request, Schedule};
-use raft_server_daemon::process::exit::Failure;
-use raft_server_daemon::server::start_conditions::raise_open_files;
-use raft_server_daemon::terminal::printable::printable;
-use raft_server_daemon::terminal::progress::{Progress, Reached};
-use raft_server_daemon::terminal::stderr;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::process::exit::Failure;
+use raft_server_operations::server::start_conditions::raise_open_files;
+use raft_server_operations::terminal::printable::printable;
+use raft_server_operations::terminal::progress::{Progress, Reached};
+use raft_server_operations::terminal::stderr;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::verbs::{VerbError, clients};
 use raft_server_protocol::commands::SessionLimit;
 use raft_server_protocol::settings::SettingValue;
 
@@ -29,8 +30,6 @@ use super::report::Report;
 use super::ticker::Ticker;
 use super::{json, text};
 use crate::output::{Format, print_json, print_text};
-use crate::verbs::clients;
-use crate::verbs::outcome::VerbError;
 
 /// Runs the load, prints its report and returns the exit code.
 pub(crate) fn bench(args: &BenchArgs) -> Result<ExitCode, Failure> {

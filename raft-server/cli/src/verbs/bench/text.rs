@@ -1,8 +1,8 @@
 //! The plan and the report of a run as text.
 
 use raft_server_client::load::{Latencies, milliseconds};
-use raft_server_daemon::config::Span;
-use raft_server_daemon::terminal::printable::printable;
+use raft_server_operations::config::Span;
+use raft_server_operations::terminal::printable::printable;
 
 use super::key_space::{History, deletion};
 use super::plan::Plan;

@@ -4,8 +4,8 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft_server_daemon::terminal::progress::{Progress, Reached};
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::terminal::progress::{Progress, Reached};
+use raft_server_operations::terminal::stderr::note;
 
 use super::generator::Generator;
 

@@ -5,13 +5,13 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 use raft_server_client::Revisioned;
-use raft_server_daemon::config::saved_text;
-use raft_server_daemon::terminal::stderr::note;
+use raft_server_operations::config::saved_text;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
 use raft_server_protocol::commands::{Txn, TxnOpResult};
 
 use super::parse;
-use crate::verbs::cluster_args::ClusterArgs;
-use crate::verbs::outcome::{Ended, VerbError};
+use crate::output::connect;
 use crate::verbs::stdin;
 use crate::verbs::stdin::Wanted;
 
@@ -59,7 +59,7 @@ pub(crate) struct TxnArgs {
 pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
     let txn = transaction(args.text)?;
     let is_conditional = !txn.compare.is_empty();
-    let (client, printer) = args.cluster.client()?;
+    let (client, printer) = connect(&args.cluster)?;
     let Revisioned { revision, value } = client.txn(txn).await?;
     printer.txn(revision, &value, is_conditional).map_err(VerbError::Print)?;
     for (number, result) in (1..).zip(&value.results) {

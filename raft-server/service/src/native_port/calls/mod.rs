@@ -1,13 +1,10 @@
 //! Watches and leases on the client port: the [calls](raft_server_protocol::wire::Call) on streams of their own. The
 //! services of etcd's API carry them out, so both ports have the same rights and budgets.
 
-mod console;
+mod handler;
 mod leader;
 mod leases;
-mod members;
-mod recordings;
 mod replies;
-mod stream;
 mod watch;
 
-pub(super) use stream::{Calls, read_exact};
+pub(super) use handler::Calls;

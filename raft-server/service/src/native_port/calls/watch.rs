@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
+use raft_server_port::{ConnectionError, Replies};
 use raft_server_protocol::commands::{KeyRange, Limits, RangeRequest, Revision};
 use raft_server_protocol::wire::{Event, EventKind, Reply, WatchRequest};
 use raft_server_store::etcd_types::etcd::event::EventType;
@@ -14,8 +15,7 @@ use raft_server_store::etcd_types::{Error, etcd};
 use tokio::time::sleep;
 
 use super::leader::while_led;
-use super::replies::{Replies, explained, failure, invalid, key_value, revision, revision_in};
-use crate::native_port::error::ConnectionError;
+use super::replies::{explained, failure, invalid, key_value, revision, revision_in};
 use crate::service::{Caller, Services};
 
 /// How often a watch reports its progress. A client that continues at another node begins after it, so that a

@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use raft_server_port::budgets::{Class, ConnectionBudget};
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::store::Account;
 use raft_server_store::etcd_types::{Code, Error};
 use ring::digest::{SHA256, digest};
 
 use super::access_log::Origin;
-use crate::service::budgets::message_budgets::{Class, ConnectionBudget};
 
 /// The client of a call, as its port knows it.
 #[derive(Clone, Debug)]

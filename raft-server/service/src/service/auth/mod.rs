@@ -17,7 +17,7 @@ use self::passwords::Passwords;
 use super::read_threads::ReadKind;
 use super::readiness::Readiness;
 use super::replica::Replica;
-use super::tokens::signed_tokens::Claims;
+use raft_server_port::options::Claims;
 
 const NO_SUCH_USER: &str = "no user has the name in the certificate";
 
@@ -134,7 +134,15 @@ impl Auth {
                     caller.check_confidential()?;
                     let idle_max = self.replica.config.options.token_idle_time_max;
                     let account = match claims {
-                        Some(claims) => claims.account(&tables.users),
+                        Some(claims) => {
+                            let users = &tables.users;
+                            let found = claims
+                                .account(users.revision, |it| Some(users.account(it)?.generation));
+                            found.map(|(user, generation)| Account {
+                                user: user.to_owned(),
+                                generation,
+                            })
+                        }
                         None => tables.tokens.use_at(token, Instant::now(), idle_max),
                     };
                     Some(account.ok_or(Error::INVALID_TOKEN)?)

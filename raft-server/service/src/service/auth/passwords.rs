@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bcrypt::{HashParts, Version};
+use raft_server_port::budgets::{ByIdentity, Fit};
 use raft_server_store::access::LOCKED;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::Semaphore;
 
-use crate::service::budgets::amounts::{ByIdentity, Fit};
 use crate::service::read_threads::ReadThreads;
 
 /// The name by which log filters select this file.

@@ -1,23 +1,17 @@
 //! Backups in the native format, and recordings. Both ports share their limits.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use bytes::Bytes;
 use futures_util::Stream;
-use raft_server_node::{Moment, RecordingError};
+use raft_server_port::admin::{NoRecording, RECORDING_PART_BYTES, Saves};
+use raft_server_port::budgets::Share;
 use raft_server_protocol::wire::{RecordedMoment, SnapshotRequest, SnapshotResponse};
 use raft_server_store::etcd_types::{Code, Error};
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::mpsc;
 
 use super::Backups;
-use super::saves::Saves;
 use super::snapshots::{may_save, parts_of, send_part};
 use crate::service::auth::caller::{Authorized, Caller};
-use crate::service::budgets::amounts::Share;
-
-/// The bytes of a recording in one response.
-pub(crate) const RECORDING_PART_BYTES: usize = 256 << 10;
 
 impl Backups {
     pub(crate) fn saves(&self) -> &Saves {
@@ -52,27 +46,12 @@ impl Backups {
         }
     }
 
-    /// What the flight recorder has about a moment. The caller checks the rights, and keeps the share until it has
-    /// sent the recording.
+    /// The file of a recording, and its place among those that are being sent.
     pub(crate) async fn recording(&self, moment: RecordedMoment) -> Result<(Bytes, Share), Error> {
-        let Some(place) = self.recordings.take(1) else {
-            return Err(Error::unavailable(&"the node sends its recording to others"));
-        };
-        let moment = if let RecordedMoment::Election(term) = moment {
-            Moment::Election(term)
-        } else if let RecordedMoment::UnixMilliseconds(millis) = moment {
-            UNIX_EPOCH.checked_add(Duration::from_millis(millis)).map_or(Moment::Now, Moment::Time)
-        } else {
-            Moment::Now
-        };
-        match self.replica.node.recording(moment).await {
-            Ok(file) => Ok((file.into(), place)),
-            Err(RecordingError::Off) => {
-                let text = "the node does not record: its recording_bytes is 0";
-                Err(Error::new(Code::FailedPrecondition, text))
-            }
-            Err(error) => Err(Error::unavailable(&error)),
-        }
+        self.saves.recording(&self.replica.node, moment).await.map_err(|refusal| match refusal {
+            NoRecording::Off => Error::new(Code::FailedPrecondition, refusal.to_string()),
+            NoRecording::Unavailable(reason) => Error::unavailable(&reason),
+        })
     }
 }
 
@@ -94,11 +73,13 @@ pub(crate) fn recording_parts(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures_util::TryStreamExt;
+    use raft_server_port::budgets::{Budget, Fit};
     use tokio::time::timeout;
 
     use super::*;
-    use crate::service::budgets::amounts::{Budget, Fit};
 
     #[tokio::test(start_paused = true)]
     async fn recording_that_is_not_read_gives_up_its_place_and_ends_with_an_error() {

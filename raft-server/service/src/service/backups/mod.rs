@@ -1,23 +1,21 @@
 //! Backups in the native format and in etcd's format, and recordings.
 
 pub(super) mod copies;
-pub(super) mod saves;
+
 mod snapshots;
 
 use std::sync::Arc;
 
-use self::saves::Saves;
 use super::auth::Auth;
-use super::budgets::amounts::Budget;
 use super::corruption::Corruption;
 use super::freshness::Freshness;
 use super::readiness::Readiness;
 use super::replica::Replica;
+use raft_server_port::admin::Saves;
+use raft_server_port::budgets::Budget;
 
 /// Snapshots for etcd that a node saves at a time. Each takes a thread, and about the size of the store on its disk.
 const SNAPSHOTS_MAX: usize = 2;
-/// The recordings that are sent at a time. Each is in memory as a whole.
-const RECORDINGS_MAX: usize = 2;
 
 /// Sends copies of the state of this member to clients.
 pub(crate) struct Backups {
@@ -28,7 +26,6 @@ pub(crate) struct Backups {
     corruption: Arc<Corruption>,
     saves: Saves,
     snapshots: Arc<Budget>,
-    recordings: Arc<Budget>,
 }
 
 impl Backups {
@@ -47,7 +44,6 @@ impl Backups {
             corruption: Arc::clone(corruption),
             saves: Saves::new(replica.config.network.clone()),
             snapshots: Budget::new(SNAPSHOTS_MAX),
-            recordings: Budget::new(RECORDINGS_MAX),
         }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, TryStreamExt, stream};
 use raft_server_node::Origin;
+use raft_server_port::budgets::Fit;
 use raft_server_store::access::{Denied, Grants};
 use raft_server_store::etcd_types::etcd::{Empty, FullSnapshotResponse, SnapshotResponse};
 use raft_server_store::etcd_types::{Code, ETCD_CLUSTER_VERSION, Error};
@@ -16,7 +17,6 @@ use tokio::time::timeout;
 
 use super::Backups;
 use crate::service::auth::caller::{Authorized, Caller};
-use crate::service::budgets::amounts::Fit;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::snapshots";

@@ -12,8 +12,8 @@ use self::barriers::Barriers;
 use super::readiness::Readiness;
 use super::replica::Replica;
 use super::upgrade::Upgrade;
-use crate::timing;
-use crate::timing::Stage;
+use raft_server_port::timing;
+use raft_server_port::timing::Stage;
 
 /// Lets the reads of one runtime share read barriers.
 pub(crate) struct Freshness {

@@ -1,11 +1,11 @@
 //! What the gate judges.
 
+use raft_server_port::budgets::ConnectionBudget;
 use raft_server_protocol::commands;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::store::command::Op;
 
 use crate::service::auth::caller::Caller;
-use crate::service::budgets::message_budgets::ConnectionBudget;
 
 /// A command of either format, and who sends it.
 #[derive(Clone, Copy)]

@@ -24,8 +24,6 @@ use self::candidate::Candidate;
 use self::quota::Quota;
 use super::auth::Auth;
 use super::auth::caller::{Authorized, Caller};
-use super::budgets::amounts::{Budget, Fit, Share};
-use super::budgets::message_budgets::Charge;
 use super::freshness::Freshness;
 use super::proposer::Proposer;
 use super::read_threads::ReadKind;
@@ -33,7 +31,9 @@ use super::readiness::Readiness;
 use super::replica::Replica;
 use super::room::Room;
 use super::upgrade::Upgrade;
-use crate::timing::{self, Stage};
+use raft_server_port::budgets::Charge;
+use raft_server_port::budgets::{Budget, Fit, Share};
+use raft_server_port::timing::{self, Stage};
 
 /// Admits the commands of one runtime.
 pub(crate) struct Gate {

@@ -1,7 +1,5 @@
 //! The health of this member, and its alarms.
 
-pub(super) mod probes;
-
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,10 +7,10 @@ use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmType};
 use tokio::time::timeout;
 
-use self::probes::{ALL_ALARMS, Check};
 use super::members::Members;
 use super::readiness::Readiness;
 use super::replica::Replica;
+use raft_server_port::probes::{ALL_ALARMS, Check};
 
 /// Runs the checks of probes, and lists the alarms.
 pub(crate) struct Health {

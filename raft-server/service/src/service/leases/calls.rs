@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{Stream, StreamExt};
+use raft_server_port::budgets::{Budget, Share};
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::{
     Empty, HeaderResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
@@ -25,7 +26,6 @@ use super::timer::{LeaseTimer, Question};
 use crate::service::auth::Auth;
 use crate::service::auth::caller::Caller;
 use crate::service::base::Base;
-use crate::service::budgets::amounts::{Budget, Share};
 use crate::service::freshness::Freshness;
 use crate::service::gate::Gate;
 use crate::service::read_threads::ReadKind;

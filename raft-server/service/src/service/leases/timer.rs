@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_core::{RoleKind, Term};
 use raft_server_node::Leadership;
+use raft_server_port::budgets::ByIdentity;
 use raft_server_store::LeaseTable;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::call::Call;
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::clock::{Deadlines, LeaseClock};
 use super::renewals::{Renewal, Renewals};
-use crate::service::budgets::amounts::ByIdentity;
 use crate::service::peers::Peers;
 use crate::service::proposer::Proposer;
 use crate::service::proposer::operations::other_outcome;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, TryStreamExt};
+use raft_server_port::budgets::Class;
 use raft_server_store::etcd_types::etcd::event::EventType;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
@@ -17,7 +18,6 @@ use raft_server_store::etcd_types::{Code, Error};
 use super::Locks;
 use super::contention::{contenders, if_created};
 use crate::service::auth::caller::Caller;
-use crate::service::budgets::message_budgets::Class;
 use crate::service::room::Room;
 
 impl Locks {

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use raft_core::{LogIndex, NodeId};
+use raft_server_port::timing::MemberTimes;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
 use raft_server_store::etcd_types::store::{Entries, EntriesTimes, EntryTimes};
 use tokio::time::timeout;
 
 use super::Peers;
-use crate::timing::MemberTimes;
 
 /// The entries of one call.
 const ENTRIES_MAX: usize = 512;

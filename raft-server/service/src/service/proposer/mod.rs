@@ -18,13 +18,13 @@ use raft_server_store::etcd_types::store::reply::Reply;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::batches::ProposalBatches;
-use super::budgets::large_commands::{LARGE_BYTES, LargeCommands};
-use super::budgets::patience::{note_queued, while_moving};
 use super::peers::Peers;
 use super::replica::Replica;
 use super::replica::attempts::{PAUSE, error_of, is_passing};
 use super::versions::Versions;
-use crate::timing::{self, Stage};
+use raft_server_port::budgets::{LARGE_BYTES, LargeCommands};
+use raft_server_port::budgets::{note_queued, while_moving};
+use raft_server_port::timing::{self, Stage};
 
 /// The range from which the pause after an unknown outcome is drawn, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 5..20;

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use raft_server_port::budgets::Budget;
 use raft_server_store::etcd_types::Code;
 
 use super::call_counts::{CODES, MethodCounters};
-use crate::service::budgets::amounts::Budget;
 
 /// The time after which etcd, too, takes a read index for slow.
 const SLOW_BARRIER_TIME: Duration = Duration::from_millis(500);

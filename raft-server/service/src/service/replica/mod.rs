@@ -22,10 +22,11 @@ use tokio::time::Instant;
 
 use self::call_counts::MethodCounters;
 use self::counters::{CountedRequest, Counters};
-use super::budgets::message_budgets::MessageBudgets;
-use super::options::{ServiceOptions, ServicesConfig};
+use super::options::ServicesConfig;
 use super::read_threads::{ReadKind, ReadThreads};
-use crate::timing::RequestReporter;
+use raft_server_port::budgets::MessageBudgets;
+use raft_server_port::options::ServiceOptions;
+use raft_server_port::timing::RequestReporter;
 
 /// How long a call may take, in addition to two election timeouts.
 const CALL_TIME_MAX: Duration = Duration::from_secs(5);

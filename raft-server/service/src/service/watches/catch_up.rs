@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raft_server_port::budgets::{Budget, Share};
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::WatchResponse;
 use raft_server_store::{History, HistoryBytes, KvReader, ReadError};
@@ -9,7 +10,6 @@ use raft_server_store::{History, HistoryBytes, KvReader, ReadError};
 use super::queue::Serial;
 use super::response::memory_of;
 use super::set::WatchSet;
-use crate::service::budgets::amounts::{Budget, Share};
 use crate::service::read_threads::ReadKind;
 
 /// Bytes of events that one turn reads; fewer while the budget of the identity is used up.

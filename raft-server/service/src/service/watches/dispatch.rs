@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_server_port::budgets::ByIdentity;
 use raft_server_protocol::commands::Revision;
 use raft_server_store::{HeldStore, KvReader};
 use tokio::time::sleep;
@@ -13,7 +14,6 @@ use super::hub::Hub;
 use super::index::Index;
 use super::queue::Queue;
 use super::revision_events::RevisionEvents;
-use crate::service::budgets::amounts::ByIdentity;
 use crate::service::read_threads::ReadKind;
 use crate::service::replica::Replica;
 

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use raft_server_port::budgets::{Budget, Share};
 use raft_server_protocol::commands::Revision;
 
 use super::response::SharedEvents;
-use crate::service::budgets::amounts::{Budget, Share};
 
 /// Bytes of events that may wait for one stream.
 const STREAM_BYTES_MAX: usize = 16 << 20;

@@ -4,9 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use prost::Message;
 use prost::encoding::message;
+use raft_server_port::budgets::Share;
 use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
-
-use crate::service::budgets::amounts::Share;
 
 /// The number of the field `events`, which is the last one of a response.
 const EVENTS_FIELD: u32 = 11;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use prost::Message;
+use raft_server_port::budgets::{Budget, Share};
 use raft_server_protocol::commands::Revision;
 use raft_server_store::EventFilter;
 use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
@@ -13,7 +14,6 @@ use super::hub::Watcher;
 use super::queue::{Queue, Serial};
 use super::response::{SharedEvents, SharedResponse};
 use crate::service::auth::caller::{Authorized, Caller};
-use crate::service::budgets::amounts::{Budget, Share};
 
 /// The id in a response that concerns no watch.
 pub(super) const NO_WATCH: i64 = -1;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
+use raft_server_port::budgets::{SMALL_BYTES, Share};
 use raft_server_protocol::commands::Revision;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::Error;
@@ -22,8 +23,6 @@ use super::requests::too_many_watches;
 use super::response::SharedResponse;
 use super::set::{NO_WATCH, Watch, WatchSet};
 use crate::service::auth::caller::{Authorized, Caller};
-use crate::service::budgets::amounts::Share;
-use crate::service::budgets::request_space::SMALL_BYTES;
 use crate::service::when_woken::WhenWoken;
 
 /// Items of the queue that one turn takes, so that they count for the budgets until shortly before they are sent.

@@ -86,7 +86,6 @@ pub(super) fn permit_keys(store: &mut Store, op: &Op, grants: &Grants) -> Result
 
 impl Op {
     /// The leases that it attaches keys to or revokes.
-    #[doc(hidden)]
     pub fn leases(&self) -> Vec<i64> {
         let mut leases = Vec::new();
         if let Self::Put(put) = self {

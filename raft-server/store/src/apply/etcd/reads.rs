@@ -138,7 +138,6 @@ fn condition(compare: &Compare) -> Condition<'_> {
 
 impl KvReader {
     /// Executes a transaction that has only ranges. May wait for the disk.
-    #[doc(hidden)]
     pub fn read_only_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, CallError> {
         let database = self.database();
         let (snapshot, state, _hold) = database.held_snapshot()?;
@@ -157,13 +156,11 @@ impl KvReader {
     }
 
     /// The keys of a lease, ascending. May wait for the disk.
-    #[doc(hidden)]
     pub fn attached_keys(&self, lease: i64) -> Result<Vec<Bytes>, ReadError> {
         self.database().attached_keys(lease, &[], usize::MAX, u64::MAX)
     }
 
     /// Checks that a client may write all keys of a lease. May wait for the disk.
-    #[doc(hidden)]
     pub fn permit_lease(&self, lease: i64, grants: &Grants) -> Result<(), CallError> {
         self.database().permit_lease(lease, grants)
     }

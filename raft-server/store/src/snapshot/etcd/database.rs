@@ -12,7 +12,6 @@ use super::schema;
 use crate::etcd_types::etcd::AlarmMember;
 
 /// A member, as etcd stores it in its database and in its log.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug, serde::Deserialize)]
 pub struct EtcdMember {
     /// Its id in etcd.
@@ -30,7 +29,6 @@ pub struct EtcdMember {
 }
 
 /// The database of a stopped member, or a snapshot. etcd cannot open it meanwhile.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct EtcdDatabase(BoltFile);
 

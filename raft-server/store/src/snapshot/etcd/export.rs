@@ -34,7 +34,6 @@ const CHANGES_MAX: usize = 1024;
 const PART_BYTES: usize = 256 << 10;
 
 /// A complete snapshot in a temporary file, which is removed when this is dropped. That may wait for the disk.
-#[doc(hidden)]
 #[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct ExportedFile {
     file: ScratchFile,
@@ -65,7 +64,6 @@ impl KvReader {
     /// Writes the newest state to a file beside the database, and leaves `reserve_bytes` of the disk free. It reads
     /// the whole store. No later compaction frees space meanwhile. The file names `version` as its storage version, and
     /// is otherwise the same for all.
-    #[doc(hidden)]
     pub fn export(
         &self,
         version: &str,

@@ -97,7 +97,6 @@ impl EtcdSnapshot {
     }
 
     /// The same snapshot for a store that goes on to follow the cluster which saved it, and takes no other writes.
-    #[doc(hidden)]
     #[must_use]
     pub fn followed(self, is_followed: bool) -> Self {
         Self { is_followed, ..self }
@@ -107,7 +106,6 @@ impl EtcdSnapshot {
     ///
     /// # Errors
     /// When the snapshot is damaged.
-    #[doc(hidden)]
     pub fn users(&self) -> Result<Users, Error> {
         let status = self.status()?;
         let (is_enabled, revision) = (status.is_auth_enabled, status.auth_revision);

@@ -30,7 +30,6 @@ const SECTOR_BYTES: u64 = 512;
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 
 /// What the log of a member of etcd holds.
-#[doc(hidden)]
 #[derive(Default, Debug)]
 pub struct EtcdLog {
     /// The id of the member in etcd.
@@ -57,7 +56,6 @@ pub struct EtcdLog {
 }
 
 /// An entry of etcd's log.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Message)]
 pub struct EtcdEntry {
     /// Zero for a request; otherwise it changes the members.

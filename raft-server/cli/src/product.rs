@@ -1,0 +1,43 @@
+//! The key-value server, for the commands that every program has.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use raft_server_daemon::config::Config;
+use raft_server_daemon::server::{KvStorage, check_etcd_certificate, check_etcd_files};
+use raft_server_daemon::{Environment, Failure};
+use raft_server_operations::server::{Running, Surroundings};
+use raft_server_program::output::Format;
+use raft_server_program::snapshot::RestoreArgs;
+use raft_server_program::verbs::OpenEtcd;
+use raft_server_program::{CheckFiles, Product};
+use raft_server_store::Version4;
+
+use crate::{snapshot, verbs};
+
+pub(crate) struct KeyValueServer;
+
+impl Product for KeyValueServer {
+    type Storage = KvStorage;
+    const ETCD: OpenEtcd = Some(verbs::open_etcd);
+    const ETCD_FILES: [CheckFiles; 2] = [check_etcd_files, check_etcd_certificate];
+    const SKIP: Option<fn(u64) -> Bytes> = Some(|revisions| Version4::Skip(revisions).encode());
+
+    fn storage(&self) -> &KvStorage {
+        &KvStorage
+    }
+
+    async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {
+        let mut environment = Environment::default();
+        environment.log_level = around.log_level;
+        Ok(raft_server_daemon::start(config, environment).await?.into_running())
+    }
+
+    fn describe_backup(&self, file: &Path, output: Format) -> Result<(), Failure> {
+        snapshot::status(file, output)
+    }
+
+    fn restore_backup(&self, args: RestoreArgs) -> Result<(), Failure> {
+        snapshot::restore(args)
+    }
+}

@@ -1,0 +1,119 @@
+//! The configuration of one node, checked.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
+use raft_server_node::QueueLimits;
+use raft_server_port::options::{ServiceOptions, TokenKeys};
+use raft_server_protocol::roles::Role;
+use raft_transport_quic::tls::{PeerRules, TlsFiles};
+
+use super::etcd::EtcdPort;
+use super::log::{LogOutputs, LogSettings};
+use super::log_store::LogStoreKind;
+use super::member::Member;
+use super::requests::RequestSettings;
+
+/// The configuration of one node. It follows all rules.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// This node.
+    pub node: NodeId,
+    /// The directory of the log, the key-value store and the snapshots.
+    pub data_dir: PathBuf,
+    /// The store of a new log.
+    pub(crate) log_store: LogStoreKind,
+    /// Whether an empty data directory becomes that of a member of a new cluster.
+    pub bootstrap: bool,
+    /// Whether a new node creates the directory `member`, as with etcd's flags.
+    pub creates_member: bool,
+    /// Whether a new node records that it has had etcd's `--force-new-cluster`.
+    pub is_forced: bool,
+    /// Whether the node exits when a member has forced a new cluster without it, as with etcd's flags.
+    pub exits_if_left_behind: bool,
+    /// Whether the node begins no history.
+    pub(crate) allows_rollback: bool,
+    /// Names the installation.
+    pub(crate) cluster_token: Option<String>,
+    /// The history that is established at the start.
+    pub(crate) confirmed_history: Option<raft_server_node::HistoryId>,
+    /// The members, ascending, with distinct ids and addresses; this node is one of them.
+    pub members: Vec<Member>,
+    /// The addresses of the sockets.
+    pub listen: Listen,
+    /// The port for clients of etcd.
+    pub etcd: Option<EtcdPort>,
+    /// How watches, leases and users are served.
+    pub services: ServiceOptions,
+    /// The keys of tokens, if these are signed.
+    pub token_keys: Option<TokenKeys>,
+    /// The files of the node's certificate. A node whose peers are not authenticated need not have any.
+    pub tls: Option<TlsFiles>,
+    /// How it recognises its peers.
+    pub peer_rules: PeerRules,
+    /// The file of the certificate revocation lists.
+    pub revocation_lists: Option<PathBuf>,
+    /// The file of the authorities of clients, if they are not those of nodes.
+    pub client_ca: Option<PathBuf>,
+    /// What clients may do.
+    pub roles: Vec<Role>,
+    /// Timing, policies and limits of the algorithm.
+    pub raft: RaftSettings,
+    /// The queues of the node.
+    pub(crate) queues: QueueLimits,
+    /// Free bytes on the disk below which writes are refused; zero disables the check.
+    pub(crate) storage_reserve_bytes: u64,
+    /// Bytes of a snapshot that are sent in one second; zero for no limit.
+    pub(crate) snapshot_bytes_per_second_max: u64,
+    /// The ring of the flight recorder; zero turns that off.
+    pub(crate) recording_bytes: u64,
+    /// Its files; zero for none.
+    pub(crate) recording_directory_bytes: u64,
+    /// Limits on the requests of clients.
+    pub clients: ClientSettings,
+    /// The format and the filter of the log.
+    pub log: LogSettings,
+    /// Where the log goes.
+    pub(crate) log_outputs: LogOutputs,
+    /// Which requests are reported.
+    pub requests: RequestSettings,
+    /// Threads of the asynchronous runtime.
+    pub runtime_threads: usize,
+    /// The time limit of an orderly shutdown.
+    pub shutdown_grace: Duration,
+}
+
+impl Config {
+    /// The ids of the members.
+    pub fn member_ids(&self) -> BTreeSet<NodeId> {
+        self.members.iter().map(|member| NodeId(member.id)).collect()
+    }
+}
+
+/// The addresses of a node's sockets.
+#[derive(Clone, Debug)]
+pub struct Listen {
+    /// For peers (UDP).
+    pub peer: SocketAddr,
+    /// For clients of the native protocol (UDP); `None` disables the port.
+    pub client: Option<SocketAddr>,
+    /// Whether the ports for peers and for clients use TCP where UDP does not get through.
+    pub tcp_fallback: bool,
+    /// For probes, metrics and status (TCP); none disables the port.
+    pub http: Vec<SocketAddr>,
+}
+
+/// Limits on the requests of clients. `None` selects the default of the client port.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientSettings {
+    pub(crate) connections_max: Option<usize>,
+    pub(crate) identity_request_bytes_max: Option<usize>,
+    pub(crate) connection_response_bytes_max: Option<usize>,
+    pub(crate) identity_response_bytes_max: Option<usize>,
+    pub disk_reads_max: Option<usize>,
+}

@@ -1,0 +1,47 @@
+//! The settings that only one kind of program has.
+
+use super::log_store::LogStoreKind;
+use super::settings::Settings;
+
+/// What the keys of the key-value server begin with.
+const OF_KEY_VALUE: &str = "auth_token auto_compaction_ client_ corruption_check_ etcd_ limit_disk_reads limit_event_bytes \
+    limit_keep_alives limit_leases limit_watches listen_etcd listen_https log_etcd_fields log_store peer_ quota_bytes \
+    slow_request_time trace_";
+
+/// The state machine of a program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum ProgramKind {
+    /// The key-value store, with etcd's API.
+    #[default]
+    KeyValue,
+    /// A typed state machine.
+    Typed,
+}
+
+impl ProgramKind {
+    /// Whether the program has this setting.
+    #[must_use]
+    pub fn has(self, key: &str) -> bool {
+        self == Self::KeyValue || !OF_KEY_VALUE.split(' ').any(|start| key.starts_with(start))
+    }
+
+    /// Fills in the defaults of this kind, or names what is set for the other kind.
+    pub(super) fn adapt(self, settings: &mut Settings) -> Result<(), String> {
+        if let Some(key) = settings.given().find(|key| !self.has(key)) {
+            return Err(format!("only the key-value server has the setting {key}: remove it"));
+        }
+        let mut roles = settings.roles.iter().flat_map(|roles| &roles.0);
+        let (is_wrong, rights) = match self {
+            Self::KeyValue => (roles.any(|it| it.query || it.command), "`read`, `write`"),
+            Self::Typed => {
+                settings.log_store = Some(LogStoreKind::Files);
+                (roles.any(|it| it.read.len() + it.write.len() > 0), "`query`, `command`")
+            }
+        };
+        if is_wrong {
+            Err(format!("[[roles]] of this program grant only {rights} and `administer`"))
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! The node's HTTP port, read-only: probes, metrics, status and the dashboard.
+//!
+//! No request changes state, and none is authenticated. The configuration therefore recommends a
+//! loopback address and warns of any other. Connections, header sizes and times are bounded. On a
+//! loopback address a request other than a probe must name this node as its host: a web page of
+//! another origin cannot read the status through a DNS name that resolves to this address.
+
+mod dashboard;
+mod host_guard;
+mod lasting_findings;
+mod metrics;
+mod node_overview;
+mod pages;
+pub(crate) mod probe;
+mod recorder;
+mod recording_page;
+mod round_trips;
+#[cfg(test)]
+mod sample;
+mod serve;
+mod started;
+mod status;
+mod watched;
+
+pub(crate) use host_guard::HostGuard;
+pub use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
+pub(crate) use node_overview::node_overview;
+pub use pages::router;
+pub(crate) use recorder::record_history;
+pub(crate) use round_trips::RoundTrips;
+pub(crate) use serve::HttpPort;
+pub use started::StartedNode;
+pub(crate) use watched::About;
+pub use watched::Watched;

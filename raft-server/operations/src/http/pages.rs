@@ -1,0 +1,126 @@
+//! The pages and their responses.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use raft_server_port::probes::Probe;
+use raft_server_protocol::program_name::PROGRAM;
+use serde::Serialize;
+
+use super::started::{STARTING, StartedNode};
+use super::{dashboard, metrics, probe, recording_page, status};
+use crate::terminal::printable::{printable, printable_json, printable_lines};
+
+/// The router of all pages.
+pub fn router(started: StartedNode) -> Router {
+    probe_routes()
+        .route("/", get(index))
+        .route("/metrics", get(metrics_page))
+        .route("/v1/status", get(status_page))
+        .route("/explain", get(explain_page))
+        .route("/v1/explain", get(explain_json))
+        .route("/recordings/{term}", get(recording_page::page))
+        .merge(dashboard::router(Arc::clone(&started)))
+        .fallback(|| async {
+            (
+                StatusCode::NOT_FOUND,
+                "no such page; the pages are /dashboard /livez /readyz /health /metrics /explain /v1/status \
+                 /v1/explain /v1/overview\n",
+            )
+        })
+        .with_state(started)
+}
+
+/// The router of connections for probes alone.
+pub(super) fn probes(started: StartedNode) -> Router {
+    probe_routes().fallback(|| async { unavailable(OCCUPIED) }).with_state(started)
+}
+
+/// A list of pages for programs. Browsers are led to the dashboard.
+async fn index(headers: HeaderMap) -> impl IntoResponse {
+    let accepted = headers.get(header::ACCEPT).and_then(|types| types.to_str().ok());
+    let response = if accepted.is_some_and(|types| types.contains("text/html")) {
+        // Relative, because a proxy may serve the port under a path.
+        Redirect::to("dashboard").into_response()
+    } else {
+        format!("{PROGRAM}\n/livez\n/readyz\n/metrics\n/explain\n/v1/status\n/v1/explain\n")
+            .into_response()
+    };
+    ([(header::VARY, "accept")], response)
+}
+
+fn probe_routes() -> Router<StartedNode> {
+    let paths = ["/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"];
+    paths.into_iter().fold(Router::new(), |router, path| router.route(path, get(probe_page)))
+}
+
+async fn probe_page(State(started): State<StartedNode>, uri: Uri) -> Response {
+    let watched = started.get();
+    let is_strict = watched.is_some_and(|it| it.about.is_readiness_strict);
+    let Some(probe) = Probe::of(uri.path(), uri.query().unwrap_or_default(), is_strict) else {
+        return (StatusCode::NOT_FOUND, "no such check; /readyz?verbose lists them\n")
+            .into_response();
+    };
+    let is_strict = probe.is_strict();
+    let run = move |check| async move {
+        let verdict = probe::check(watched, check, is_strict).await;
+        verdict.map_err(|reason| printable(&reason).to_string())
+    };
+    match probe.respond(run).await {
+        Ok(text) => (StatusCode::OK, text).into_response(),
+        Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text).into_response(),
+    }
+}
+
+fn unavailable(reason: &str) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+}
+
+async fn metrics_page(State(started): State<StartedNode>) -> Response {
+    let Some(watched) = started.get() else { return unavailable(STARTING) };
+    match metrics::page(watched).await {
+        Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
+        Err(std::fmt::Error) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+async fn status_page(State(started): State<StartedNode>) -> Response {
+    match started.get() {
+        Some(watched) => json_response(&status::view(watched).await),
+        None => unavailable(STARTING),
+    }
+}
+
+async fn explain_page(State(started): State<StartedNode>) -> Response {
+    match started.get() {
+        Some(watched) => {
+            let text = format!("{}\n", watched.node.explain().await);
+            printable_lines(&text).into_owned().into_response()
+        }
+        None => unavailable(STARTING),
+    }
+}
+
+async fn explain_json(State(started): State<StartedNode>) -> Response {
+    match started.get() {
+        Some(watched) => json_response(&watched.node.explain().await),
+        None => unavailable(STARTING),
+    }
+}
+
+fn json_response(value: &impl Serialize) -> Response {
+    match serde_json::to_string(value) {
+        Ok(json) => {
+            let json = printable_json(&json).into_owned();
+            ([(header::CONTENT_TYPE, "application/json")], json).into_response()
+        }
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez, \
+                        /readyz and /health";

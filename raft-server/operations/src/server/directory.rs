@@ -1,0 +1,125 @@
+//! A node's start from its data directory, and what it records there while it runs.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use raft_core::{FirstElection, Identity, Incarnation};
+use raft_server_node::{Node, NodeBuilder, NodeHandle};
+use raft_server_protocol::program_name::PROGRAM;
+use raft_transport_quic::QuicTransport;
+use tokio::task::JoinSet;
+
+use super::moved_members::MovedMembers;
+use super::open::{Opened, Storage};
+use super::{cluster_mark, recordings, snapshots};
+use crate::config::Config;
+use crate::data::node_record::NodeRecord;
+use crate::process::exit::{Exit, Failure};
+
+/// The name by which log filters select these lines.
+const TARGET: &str = "raft_server::server::start";
+
+/// What a data directory says about the node's place in its cluster.
+#[derive(Debug)]
+pub struct Directory {
+    pub(super) record: NodeRecord,
+    has_membership: bool,
+    /// The voters of the bootstrap, while the log has no entry.
+    first_voters: usize,
+}
+
+/// A node with its stores.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The identity in its log.
+    pub identity: Identity,
+    /// Its builder.
+    pub builder: NodeBuilder,
+    /// Its data directory, unless a test supplies the stores.
+    pub directory: Option<Directory>,
+}
+
+impl Directory {
+    /// Opens the data directory, or creates it.
+    pub async fn open<S: Storage>(
+        config: &Config,
+        storage: S,
+    ) -> Result<(Prepared, S::Machine), Failure> {
+        let opening = config.clone();
+        let opened = tokio::task::spawn_blocking(move || Opened::open(&opening, &storage)).await;
+        let Opened { record, log, store, snapshots } = opened.map_err(|error| {
+            Failure::new(Exit::Halted, format!("the data could not be opened: {error}"))
+        })??;
+        let has_membership = log.membership().is_some();
+        let first_voters = log.first_voters().map_or(0, BTreeSet::len);
+
+        let builder = Node::builder().store(log).snapshots(snapshots::options(config, snapshots));
+        let builder = recordings::configure(builder, config);
+        let (identity, directory) =
+            (record.identity, Some(Self { record, has_membership, first_voters }));
+        Ok((Prepared { identity, builder, directory }, store))
+    }
+
+    /// Logs what a node without a membership, or with an empty log, waits for.
+    pub(super) fn log_first_steps(&self, config: &Config) {
+        if !self.has_membership {
+            let line = waiting(config, self.record.identity.incarnation);
+            // With etcd's flags a member is added before it starts, so nothing is left to do.
+            if config.listen.client.is_none() {
+                tracing::info!(target: TARGET, "{line}");
+            } else {
+                tracing::warn!(target: TARGET, "{line}");
+            }
+        }
+        if self.first_voters > 1 && config.raft.first_election == FirstElection::EveryVoter {
+            tracing::info!(target: TARGET, "{EMPTY_LOG}");
+        }
+    }
+
+    /// Records the cluster that the node joins, and the addresses of members that have moved. `client` is the
+    /// address of its native port.
+    pub(super) fn keep_current(
+        self,
+        config: &Config,
+        (node, transport): (&NodeHandle, &Arc<QuicTransport>),
+        client: Option<SocketAddr>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        if self.record.bootstrap.is_none() {
+            let data_dir = config.data_dir.clone();
+            tasks.spawn(cluster_mark::keep(node.clone(), Arc::clone(transport), data_dir));
+        }
+        let moved = MovedMembers {
+            node: node.clone(),
+            own: config.node,
+            transport: Arc::clone(transport),
+            client,
+            listed: config.members.clone(),
+            data_dir: config.data_dir.clone(),
+        };
+        tasks.spawn(moved.follow(self.record.addresses));
+    }
+}
+
+/// What a bootstrapped node logs before the first election.
+const EMPTY_LOG: &str = "the log is empty: the first leader needs the vote of every listed member, so \
+                         that nodes which have lost their data cannot elect one";
+
+/// What an operator does about a node that has no membership.
+fn waiting(config: &Config, incarnation: Incarnation) -> String {
+    if config.listen.client.is_none() {
+        return "this node has no membership and waits for a leader that admits it: if it is not listed by \
+                `etcdctl member list`, run `etcdctl member add`"
+            .to_owned();
+    }
+    let node = config.node;
+    let own = config.members.iter().find(|member| member.id == node.get());
+    let own = own.map_or_else(|| node.to_string(), ToString::to_string);
+    format!(
+        "this node has no membership and waits for a leader that admits it: run `{PROGRAM} members \
+         add {own}` or, if it is a member that has lost its data, `{PROGRAM} \
+         members replace {node} --incarnation {incarnation}`; for the first start of a new cluster, \
+         start with --bootstrap and another data directory"
+    )
+}

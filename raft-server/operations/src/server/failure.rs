@@ -1,0 +1,99 @@
+//! The exit codes of the errors of a node.
+
+use std::path::Path;
+
+use raft_core::RecoveryError;
+use raft_server_node::{StartError, StopReason};
+use raft_server_port::ClientApiError;
+use raft_server_protocol::program_name::PROGRAM;
+use raft_storage::OpenError;
+use raft_transport_quic::TransportError;
+
+use crate::process::exit::{Exit, Failure};
+
+/// A log that cannot be opened.
+pub fn open_failure(error: &OpenError) -> Failure {
+    let exit = match error {
+        OpenError::Locked { .. } => Exit::Locked,
+        OpenError::OtherIdentity { .. }
+        | OpenError::NewerFormat { .. }
+        | OpenError::OlderFormat { .. } => Exit::Config,
+        OpenError::Io { .. }
+        | OpenError::Damaged { .. }
+        | OpenError::Database { .. }
+        | OpenError::Store { .. }
+        | _ => Exit::Storage,
+    };
+    Failure::with_sources(exit, error)
+}
+
+/// A client port that cannot be served.
+pub fn client_api_failure(error: &ClientApiError) -> Failure {
+    let exit = match error {
+        ClientApiError::Listen { .. } => Exit::Port,
+        ClientApiError::Tls(_) => Exit::Config,
+        ClientApiError::Thread(_) | _ => Exit::Failure,
+    };
+    Failure::new(exit, error)
+}
+
+/// A node that cannot start.
+pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
+    match error {
+        StartError::Recovery(RecoveryError::Broken { .. }) => Failure::new(
+            Exit::Halted,
+            format!("{error}: {PROGRAM} log mark-fixed --data-dir {}", data_dir.display()),
+        ),
+        StartError::LeaseWithoutClock
+        | StartError::Config(_)
+        | StartError::Recovery(_)
+        | StartError::Missing(_) => Failure::with_sources(Exit::Config, error),
+        StartError::Transport(source) => match source.downcast_ref::<TransportError>() {
+            Some(bind @ TransportError::Bind { .. }) => Failure::new(Exit::Port, bind),
+            Some(thread @ TransportError::Thread(_)) => Failure::new(Exit::Failure, thread),
+            Some(other) => Failure::new(Exit::Config, other),
+            None => Failure::with_sources(Exit::Failure, error),
+        },
+        StartError::Store(_)
+        | StartError::StateMachine(_)
+        | StartError::Diverged { .. }
+        | StartError::Restore { .. } => Failure::with_sources(Exit::Storage, error),
+        StartError::Panicked { .. } => Failure::with_sources(Exit::Halted, error),
+        StartError::Thread { .. } | _ => Failure::with_sources(Exit::Failure, error),
+    }
+}
+
+/// A start after the node has yielded.
+pub(super) fn yielded_before(history: raft_server_node::HistoryId) -> Failure {
+    let message = format!(
+        "this node began history {history} after it had lost its data, and has yielded to the cluster that it was a \
+         member of. Keep its data directory: that may hold acknowledged writes. To return to that cluster, start the node \
+         with an empty directory, and replace the member. To go on with this history instead, start it with \
+         RAFT_SERVER_CONFIRM_HISTORY={history}"
+    );
+    Failure::new(Exit::Config, message)
+}
+
+/// A node that has stopped by itself.
+pub(super) fn stop_failure(reason: &StopReason) -> Failure {
+    let exit = match reason {
+        // A restart does not help.
+        StopReason::Yielded(yielded) => {
+            let setting = format!("RAFT_SERVER_CONFIRM_HISTORY={}", yielded.history);
+            return Failure::new(
+                Exit::Config,
+                format!("the node has stopped: {yielded}, with {setting}"),
+            );
+        }
+        StopReason::Storage(_)
+        | StopReason::StateMachineStorage(_)
+        | StopReason::Restore { .. } => Exit::Storage,
+        // As with data of a newer format, another release is needed; a restart does not help.
+        StopReason::UnsupportedCommand { .. } => Exit::Config,
+        StopReason::Halted(_)
+        | StopReason::StateMachinePanicked { .. }
+        | StopReason::Panicked { .. } => Exit::Halted,
+        StopReason::Shutdown | StopReason::RuntimeEnded | _ => Exit::Failure,
+    };
+    Failure::with_sources(exit, reason).context("the node has stopped")
+}

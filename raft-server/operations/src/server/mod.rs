@@ -1,0 +1,32 @@
+//! A whole node : its data on disk, its ports, its start and its shutdown.
+
+mod cluster_mark;
+mod console;
+mod directory;
+pub mod etcd_ids;
+mod failure;
+mod insights;
+pub mod joining;
+mod left_behind;
+mod member_list;
+mod membership_watch;
+mod moved_members;
+mod open;
+mod recordings;
+mod recovered_log;
+pub mod restore;
+mod run;
+mod snapshots;
+mod start;
+pub mod start_conditions;
+pub mod tcp_fallback;
+
+pub use directory::{Directory, Prepared};
+pub use failure::{client_api_failure, open_failure};
+pub use member_list::{MembersOf, difference};
+pub use open::{
+    LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, Storage, check_data, check_formats,
+    new_record, wait_until_closed,
+};
+pub use run::Running;
+pub use start::{Connect, OpenPorts, Surroundings, load_certificate, start, start_until_signal};

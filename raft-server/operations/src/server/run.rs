@@ -1,0 +1,154 @@
+//! A running node with its ports, until it stops.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use raft_core::durations::Readable;
+use raft_server_node::{NodeHandle, StopReason};
+use raft_server_port::probes::Check;
+use raft_transport_quic::MembersQuestion;
+use tokio::task::JoinSet;
+
+use super::failure::stop_failure;
+use super::{left_behind, membership_watch};
+use crate::data::node_record::NodeRecord;
+use crate::http::{Watched, probe};
+use crate::process::exit::{Exit, Failure};
+use crate::process::signals::Signals;
+use crate::process::supervisor::{self, Readiness};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::run";
+
+/// How long the readiness waits for the member list to have this member's name and URLs.
+const PUBLISH_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A running node with its ports. Dropping it closes the ports at once, and leaves the node running while a handle
+/// of it exists.
+#[derive(Debug)]
+pub struct Running {
+    /// The node.
+    pub node: NodeHandle,
+    /// The address of its client port, if that is open.
+    pub client: Option<SocketAddr>,
+    pub(super) closing: Closing,
+    pub(super) http: Option<Http>,
+    /// They watch the disk, the certificates and the addresses of the members.
+    pub(crate) tasks: JoinSet<()>,
+    /// The console does not own it.
+    pub(crate) watched: Arc<OnceLock<Watched>>,
+    /// How it asks whether a member has forced a new cluster without it; `None` if it goes on regardless.
+    pub(super) question: Option<MembersQuestion>,
+    /// The time limit of an orderly shutdown.
+    pub(super) grace: Duration,
+}
+
+/// The HTTP port and the tasks that serve it.
+#[derive(Debug)]
+pub(super) struct Http {
+    /// The first one.
+    pub(super) address: SocketAddr,
+    pub(super) _task: JoinSet<()>,
+}
+
+/// Closes the ports for clients. The mutex only makes it `Sync`.
+#[derive(Default)]
+pub(super) struct Closing(Option<Mutex<BoxFuture<'static, ()>>>);
+
+impl fmt::Debug for Closing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Closing")
+    }
+}
+
+impl Running {
+    /// Sets what closes the ports for clients. It may take three quarters of `shutdown_grace`.
+    #[must_use]
+    pub fn closing_with(self, close: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { closing: Closing(Some(Mutex::new(Box::pin(close)))), ..self }
+    }
+
+    /// Runs until the node stops by itself, a signal arrives, or `end` completes.
+
+    pub async fn run_until(
+        self,
+        mut signals: Signals,
+        readiness: Readiness,
+        end: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
+        let node = self.node.clone();
+        let has_native_port = self.client.is_some();
+        let (watched, question) = (&self.watched, self.question.as_ref());
+        let serves = move || async move {
+            readiness == Readiness::PortsOpen || announce_if_serving(watched.get()).await
+        };
+        tokio::select! {
+            reason = node.stopped() => return Err(self.on_stop(&reason)),
+            failure = membership_watch::watch(node.clone(), node.identity(), has_native_port) => {
+                return Err(left_behind::find(question, &node, node.identity()).await.unwrap_or(failure));
+            }
+            failure = left_behind::watch(question, &node, node.identity()) => return Err(failure),
+            never = supervisor::report_running(&node, node.identity().node, serves) => match never {},
+            signal = signals.next() => {
+                tracing::info!(target: TARGET, signal, grace = %Readable(self.grace), "shutting down; a second signal exits at once");
+            }
+            () = end => {}
+        }
+        signals.exit_at_next();
+        supervisor::report_stopping(self.grace);
+        self.shut_down().await
+    }
+
+    fn on_stop(&self, reason: &StopReason) -> Failure {
+        if let (StopReason::Yielded(yielded), Some(watched)) = (reason, self.watched.get()) {
+            let mark = |record: &mut NodeRecord| record.yielded = Some(yielded.history.0);
+            if let Err(error) = NodeRecord::update(&watched.about.data_dir, mark) {
+                tracing::error!(target: TARGET, %error, "a restart will not know that this node has yielded");
+            }
+        }
+        stop_failure(reason)
+    }
+
+    /// Transfers the leadership, completes the requests of clients, flushes and stops.
+    ///
+    /// # Errors
+    /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then.
+    pub async fn shut_down(self) -> Result<(), Failure> {
+        let Self { node, closing, http, tasks, grace, .. } = self;
+        drop(tasks);
+        let orderly = async {
+            // Clients are redirected to the new leader while this port still responds.
+            // The ports need the rest of the time. A transfer that has begun goes on.
+            if let Ok(Err(error)) = tokio::time::timeout(grace / 5, node.hand_over()).await {
+                tracing::warn!(target: TARGET, %error, "shutting down a leader; the others elect another one");
+            }
+            if let Some(close) = closing.0.and_then(|it| it.into_inner().ok()) {
+                close.await;
+            }
+            node.step_down().await;
+            node.shutdown().await;
+        };
+        let outcome = tokio::time::timeout(grace, orderly).await;
+        drop(http);
+        if outcome.is_err() {
+            let message =
+                format!("the shutdown took longer than {grace:?}; no acknowledged write is lost");
+            return Err(Failure::new(Exit::Failure, message));
+        }
+        tracing::info!(target: TARGET, "shut down");
+        Ok(())
+    }
+}
+
+/// Whether the node serves a linearizable read. If so, logs the words by which scripts know that etcd is ready.
+async fn announce_if_serving(watched: Option<&Watched>) -> bool {
+    let serves = probe::check(watched, Check::LinearizableRead, true).await.is_ok();
+    let Some(watched) = watched.filter(|_| serves) else { return false };
+    let _ = tokio::time::timeout(PUBLISH_TIME_MAX, watched.services.until_published()).await;
+    tracing::info!(target: TARGET, "ready to serve client requests");
+    tracing::info!(target: TARGET, "serving client traffic");
+    true
+}

@@ -1,0 +1,332 @@
+//! Starts a node: the HTTP port first, then the data, the transport, the node and the client port.
+
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::{Identity, NodeId};
+use raft_server_node::{NodeBuilder, NodeHandle, Origin};
+use raft_server_port::{ClientApiMonitor, MemberAddresses, PortConfig};
+use raft_server_protocol::space::SpaceMonitor;
+use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
+use raft_transport_quic::{QuicConfig, QuicTransport, UdpNetwork};
+use tokio::task::JoinSet;
+
+use super::console::NodeConsole;
+use super::directory::Prepared;
+use super::failure::start_failure;
+use super::run::{Http, Running};
+use super::{insights, joining, tcp_fallback};
+use crate::certificates::port_certificate::PortCertificate;
+use crate::certificates::trust::TrustFiles;
+use crate::certificates::{identity, renewal, self_signed};
+use crate::config::Config;
+use crate::http::{About, HostGuard, HttpPort, RoundTrips, StartedNode, Watched, record_history};
+use crate::overview::{EventRing, History, Observed};
+use crate::process::exit::{Exit, Failure};
+use crate::process::signals::Signals;
+use crate::telemetry::LogLevel;
+
+/// The name by which log filters select these lines.
+const TARGET: &str = "raft_server::server::start";
+
+/// Starts a transport that passes the messages of the peers to this inbox.
+pub type Connect = Box<dyn FnOnce(Arc<dyn Inbox>) -> Arc<dyn Transport> + Send>;
+
+/// What a node uses in place of the defaults.
+#[derive(Default)]
+#[expect(missing_debug_implementations, reason = "it has a function")]
+pub struct Surroundings {
+    /// The filter of the log. With it, clients may change the filter and read the overview.
+    pub log_level: Option<Arc<LogLevel>>,
+    /// In place of the certificate in the configuration.
+    pub tls: Option<TlsIdentity>,
+    /// The certificate of a further port.
+    pub port_certificate: Option<PortCertificate>,
+    /// In place of the free space of the data directory's disk.
+    pub space: Option<Arc<SpaceMonitor>>,
+    /// The network of the ports.
+    pub network: UdpNetwork,
+    /// In place of QUIC between the nodes.
+    pub transport: Option<Connect>,
+    /// In place of a random seed for elections.
+    pub seed: Option<u64>,
+    /// Tasks that end with the node.
+    pub tasks: JoinSet<()>,
+}
+
+/// The open ports of a program, the address and the counters of its client port, and its state machine.
+pub type OpenPorts<P> = (P, Option<SocketAddr>, ClientApiMonitor, Arc<dyn Observed>);
+
+/// Starts a node. `open_data` supplies the stores and the state machine, and passes an `M` on to `open_ports`.
+pub async fn start<M, P>(
+    config: &Config,
+    surroundings: Surroundings,
+    open_data: impl Future<Output = Result<(Prepared, M), Failure>>,
+    open_ports: impl FnOnce(PortConfig, &NodeHandle, M, &StartedNode) -> Result<OpenPorts<P>, Failure>,
+) -> Result<(Running, P), Failure> {
+    let Surroundings {
+        log_level,
+        tls,
+        port_certificate,
+        space,
+        network,
+        transport,
+        seed,
+        mut tasks,
+    } = surroundings;
+    let tls = tls.map_or_else(|| load_certificate(config, &mut tasks), Ok)?;
+    let watched = Arc::<OnceLock<Watched>>::default();
+    let http = serve_http(config, &tls, port_certificate.as_ref(), &watched).await?;
+    let (Prepared { identity, builder, directory }, machine) = open_data.await?;
+
+    let mut quic = quic_config(config, identity, &tls);
+    quic.network = tcp_fallback::network_at(quic.listen, &network, config);
+    quic.bootstrap_fingerprint = directory.as_ref().and_then(|it| it.record.fingerprint());
+    let origin = directory.as_ref().and_then(|it| it.record.origin).map(Origin);
+    let builder = origin.into_iter().fold(builder, NodeBuilder::recovered_as);
+    let builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
+    let question = config.exits_if_left_behind.then(|| joining::question_of(&quic));
+    let (node, transport) = start_node(builder, config, quic, transport).await?;
+    let events = EventRing::follow(&node, config.node);
+    let space = space.unwrap_or_else(|| watch_space(config, &mut tasks));
+    insights::add(&node, &space);
+
+    let mut api = client_api(config, tls.clone(), Arc::clone(&space));
+    api.network = tcp_fallback::network_at(api.listen, &network, config);
+
+    if let Some(log_level) = log_level {
+        api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
+    }
+    let (ports, client, clients, services) = match open_ports(api, &node, machine, &watched) {
+        Ok(ports) => ports,
+        Err(failure) => {
+            node.shutdown().await;
+            return Err(failure);
+        }
+    };
+
+    tracing::info!(
+        target: TARGET,
+        node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
+        peer = %transport.as_ref().map_or(config.listen.peer, |it| it.local_addr()),
+        client = %client.map_or_else(|| "off".to_owned(), |it| it.to_string()),
+        http = %http.as_ref().map_or_else(|| "off".to_owned(), |http| http.address.to_string()),
+        data = %config.data_dir.display(), "started"
+    );
+    if let (Some(directory), Some(transport)) = (directory, &transport) {
+        directory.log_first_steps(config);
+        directory.keep_current(config, (&node, transport), client, &mut tasks);
+    }
+    // Only this function sets it.
+    let _ = watched.set(Watched {
+        node: node.clone(),
+        transport: transport.clone(),
+        space,
+        clients,
+        services,
+        events,
+        history: History::default(),
+        round_trips: RoundTrips::default(),
+        about: about(config, identity, (tls, port_certificate)),
+    });
+    let grace = config.shutdown_grace;
+    let closing = Default::default();
+    Ok((Running { node, client, closing, http, tasks, watched, question, grace }, ports))
+}
+
+/// As [`start`], for a process that ends at a signal. Returns `None` if one arrives first.
+///
+/// # Errors
+/// Those of [`start`].
+pub async fn start_until_signal(
+    start: impl Future<Output = Result<Running, Failure>> + Send + 'static,
+    signals: &mut Signals,
+) -> Result<Option<Running>, Failure> {
+    // The recovery of a long log takes minutes and cannot be interrupted. It runs in a task of its
+    // own, which ends with the process after the grace period. For the data that is a crash.
+    tokio::select! {
+        started = tokio::spawn(start) => match started {
+            Ok(started) => started.map(Some),
+            Err(error) => Err(Failure::new(Exit::Halted, format!("the start failed: {error}"))),
+        },
+        signal = signals.next() => {
+            tracing::info!(target: TARGET, signal, "shutting down during the start");
+            Ok(None)
+        }
+    }
+}
+
+/// Loads the certificate of the node, and again whenever its files change.
+pub fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdentity, Failure> {
+    let unusable = |error: identity::IdentityError| Failure::new(Exit::Config, error);
+    let tls = match identity::load(config).map_err(unusable)?.zip(TrustFiles::of(config)) {
+        Some((loader, trust)) => {
+            let tls = loader.identity().clone();
+            tasks.spawn(renewal::renew(loader, trust));
+            tls
+        }
+        None => self_signed::issue(identity::holder(config)).map_err(|it| unusable(it.into()))?,
+    };
+    for warning in identity::warnings(config, &tls) {
+        tracing::warn!(target: TARGET, "{warning}");
+    }
+    Ok(tls)
+}
+
+/// Serves the HTTP port, if the configuration has one.
+async fn serve_http(
+    config: &Config,
+    tls: &TlsIdentity,
+    port_certificate: Option<&PortCertificate>,
+    watched: &Arc<OnceLock<Watched>>,
+) -> Result<Option<Http>, Failure> {
+    let (mut first, mut task) = (None, JoinSet::new());
+    for address in &config.listen.http {
+        let port =
+            HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
+        first.get_or_insert_with(|| port.address());
+        let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
+        task.spawn(port.serve(Arc::clone(watched), guard));
+    }
+    if let Some(etcd) = config.etcd.as_ref().filter(|etcd| !etcd.https.is_empty()) {
+        for address in &etcd.https {
+            let port =
+                HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
+            first.get_or_insert_with(|| port.address());
+            let (own, of_node) = (port_certificate.cloned(), TcpCertificate::from(tls.clone()));
+            let (clients, ciphers, watched) =
+                (etcd.https_clients, etcd.ciphers.clone(), Arc::clone(watched));
+            task.spawn(async move {
+                let loaded =
+                    if let Some(own) = own { own.until_loaded().await } else { Some(of_node) };
+                let Some(certificate) = loaded else { return };
+                match certificate.server_config(clients, &ciphers) {
+                    // A browser compares the host with the certificate, so this port needs no guard.
+                    Ok(server) => port.with_tls(server).serve(watched, None).await,
+                    Err(error) => tracing::error!(target: TARGET, %error, "cannot serve HTTPS"),
+                }
+            });
+        }
+    }
+    let Some(address) = first else { return Ok(None) };
+    task.spawn(record_history(Arc::clone(watched)));
+    Ok(Some(Http { address, _task: task }))
+}
+
+fn about(
+    config: &Config,
+    identity: Identity,
+    (certificate, etcd_certificate): (TlsIdentity, Option<PortCertificate>),
+) -> About {
+    let (members, data_dir) = (config.members.clone(), config.data_dir.clone());
+    let is_readiness_strict = config.services.is_readiness_strict;
+    let started = Instant::now();
+    About {
+        identity,
+        members,
+        data_dir,
+        certificate,
+        etcd_certificate,
+        is_readiness_strict,
+        started,
+    }
+}
+
+fn quic_config(config: &Config, identity: Identity, tls: &TlsIdentity) -> QuicConfig {
+    let mut quic = QuicConfig::new(config.cluster, config.node, config.listen.peer, tls.clone());
+    quic.peer_rules = config.peer_rules.clone();
+    quic.incarnation = Some(identity.incarnation);
+    quic
+}
+
+/// Adds the settings and the peers to a builder that has the data.
+fn configure(
+    builder: NodeBuilder,
+    config: &Config,
+    identity: Identity,
+    seed: u64,
+) -> Result<NodeBuilder, Failure> {
+    let core = raft_core::Config::new(identity, seed, config.raft.clone())
+        .map_err(|error| Failure::new(Exit::Config, error))?;
+    let peers = config.members.iter().map(|it| PeerAddress::new(NodeId(it.id), it.peer.clone()));
+    let mut builder = builder.allow_rollback(config.allows_rollback);
+    if let Some(token) = &config.cluster_token {
+        builder = builder.token(token);
+    }
+    if let Some(history) = config.confirmed_history {
+        builder = builder.confirm_history(history);
+    }
+    Ok(builder
+        .config(core)
+        .peers(peers.collect())
+        .queues(config.queues)
+        .shutdown_time_max(config.shutdown_grace))
+}
+
+/// Starts the node with QUIC, unless there is another transport.
+async fn start_node(
+    builder: NodeBuilder,
+    config: &Config,
+    quic: QuicConfig,
+    other: Option<Connect>,
+) -> Result<(NodeHandle, Option<Arc<QuicTransport>>), Failure> {
+    let started: Arc<OnceLock<Arc<QuicTransport>>> = Arc::default();
+    let slot = Arc::clone(&started);
+    let builder = builder.transport(move |inbox| {
+        if let Some(connect) = other {
+            return Ok(connect(inbox));
+        }
+        let transport = QuicTransport::start(quic, inbox)?;
+        Ok(Arc::clone(slot.get_or_init(|| transport)) as Arc<dyn Transport>)
+    });
+    let node = builder.start().await.map_err(|error| start_failure(&error, &config.data_dir))?;
+    if let Some(transport) = started.get() {
+        joining::list_members(&node, transport);
+    }
+    Ok((node, started.get().cloned()))
+}
+
+/// A seed that differs with each start of the node: it makes the numbers of its requests for read
+/// indexes unique. The operating system provides the random keys of this hasher.
+fn random_seed() -> u64 {
+    RandomState::new().build_hasher().finish()
+}
+
+/// The monitor of the data directory's disk. Its first sample is taken, so that a node that starts
+/// on a full disk refuses writes at once.
+fn watch_space(config: &Config, tasks: &mut JoinSet<()>) -> Arc<SpaceMonitor> {
+    let data_dir = config.data_dir.clone();
+    let monitor = SpaceMonitor::of_file_system(config.storage_reserve_bytes, data_dir);
+    if let Err(error) = monitor.sample() {
+        tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
+    }
+    let monitor = Arc::new(monitor);
+    tasks.spawn(Arc::clone(&monitor).watch());
+    monitor
+}
+
+fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> PortConfig {
+    let listen = config.listen.client.unwrap_or(config.listen.peer);
+    let mut api = PortConfig::new(listen, config.cluster, config.node, tls);
+    api.is_open = config.listen.client.is_some();
+    api.space = Some(space);
+
+    let limits = config.clients;
+    for (limit, set) in [
+        (&mut api.connections_max, limits.connections_max),
+        (&mut api.identity_request_bytes_max, limits.identity_request_bytes_max),
+        (&mut api.connection_response_bytes_max, limits.connection_response_bytes_max),
+        (&mut api.identity_response_bytes_max, limits.identity_response_bytes_max),
+    ] {
+        *limit = set.unwrap_or(*limit);
+    }
+    for member in &config.members {
+        let addresses =
+            MemberAddresses { peer: member.peer.clone(), client: member.client.clone() };
+        api.members.insert(NodeId(member.id), addresses);
+    }
+    api
+}

@@ -1,0 +1,8 @@
+//! The log of a node.
+
+mod log;
+mod log_file;
+mod log_level;
+
+pub use log::{logs_to_stderr, start};
+pub use log_level::LogLevel;

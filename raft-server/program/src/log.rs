@@ -1,0 +1,113 @@
+//! `raft-server log`: inspects and repairs the log of a node that is not running.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use raft_core::BrokenMark;
+use raft_server_operations::config::LogStoreKind;
+use raft_server_operations::data::node_log;
+use raft_server_operations::data::ownership::KeptOwner;
+use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::{LOG_DIRECTORY, open_failure};
+use serde_json::{Value, json};
+
+use crate::data_dir_args::{DataDir, DataDirArgs};
+use crate::output::{Format, print_json, print_text};
+
+/// The commands on a log.
+#[derive(Subcommand, Debug)]
+pub(crate) enum LogCommand {
+    /// Show the identity, the extent and the broken mark of a log
+    Status(LogArgs),
+    /// Remove the broken mark from a log, after the cause of the failure is fixed
+    MarkFixed(LogArgs),
+}
+
+/// The log to work on.
+#[derive(Args, Debug)]
+pub(crate) struct LogArgs {
+    #[command(flatten)]
+    directory: DataDirArgs,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
+}
+
+impl LogArgs {
+    /// The data directory, its log, and the owner that the files of the log keep.
+    fn directory(&self) -> Result<(DataDir, PathBuf, KeptOwner), Failure> {
+        let data_dir = self.directory.resolve()?;
+        let log = data_dir.path.join(LOG_DIRECTORY);
+        let kept = KeptOwner::of(&log);
+        Ok((data_dir, log, kept))
+    }
+}
+
+/// Runs a command on a log.
+pub(crate) fn run(command: &LogCommand) -> Result<(), Failure> {
+    match command {
+        LogCommand::Status(args) => status(args),
+        LogCommand::MarkFixed(args) => mark_fixed(args),
+    }
+}
+
+fn status(args: &LogArgs) -> Result<(), Failure> {
+    let (data_dir, directory, _kept) = args.directory()?;
+    let identity = node_log::identity_of(&directory).map_err(|error| open_failure(&error))?;
+    let Some(identity) = identity else {
+        return Err(Failure::new(Exit::Config, format!("{} holds no log", directory.display())));
+    };
+    let mut store = node_log::open(&directory, identity, LogStoreKind::default())
+        .map_err(|error| open_failure(&error))?;
+    let recovered =
+        store.recover().map_err(|error| Failure::with_sources(Exit::Storage, &error))?;
+    let last = recovered.terms.last();
+    if args.output == Format::Json {
+        let status = json!({
+            "cluster": identity.cluster.to_string(),
+            "node": identity.node.get(),
+            "incarnation": identity.incarnation.get(),
+            "term": recovered.hard_state.term.get(),
+            "first_index": recovered.base.index.next().get(),
+            "last_index": last.index.get(),
+            "last_term": last.term.get(),
+            "broken": mark(recovered.broken.as_ref()),
+        });
+        return print_json(&status);
+    }
+    let broken = recovered.broken.map_or_else(
+        || "no".to_owned(),
+        |mark| format!("at entry {}: {}", mark.index, mark.reason.escape_debug()),
+    );
+    print_text(&format!(
+        "{data_dir}\ncluster      {}\nnode         {}\nincarnation  {}\nterm         {}\n\
+         first index  {}\nlast entry   {}\nbroken       {broken}",
+        identity.cluster,
+        identity.node,
+        identity.incarnation,
+        recovered.hard_state.term,
+        recovered.base.index.next(),
+        last,
+    ))
+}
+
+fn mark(mark: Option<&BrokenMark>) -> Value {
+    mark.map_or(Value::Null, |mark| json!({ "index": mark.index.get(), "reason": mark.reason }))
+}
+
+fn mark_fixed(args: &LogArgs) -> Result<(), Failure> {
+    let (data_dir, directory, _kept) = args.directory()?;
+    let fixed = node_log::mark_fixed(&directory).map_err(|error| open_failure(&error))?;
+    if args.output == Format::Json {
+        return print_json(&json!({ "fixed": mark(fixed.as_ref()) }));
+    }
+    print_text(&data_dir.to_string())?;
+    match fixed {
+        Some(mark) => print_text(&format!(
+            "marked fixed; the node will apply entry {} again (the failure was: {})",
+            mark.index,
+            mark.reason.escape_debug()
+        )),
+        None => print_text("the log was not marked broken"),
+    }
+}

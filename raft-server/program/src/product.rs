@@ -1,0 +1,43 @@
+//! What the commands need to know of the program that has them.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use raft_server_operations::config::Config;
+use raft_server_operations::process::exit::Failure;
+use raft_server_operations::server::{Running, Storage, Surroundings};
+
+use crate::output::Format;
+use crate::snapshot::RestoreArgs;
+use crate::verbs::OpenEtcd;
+
+/// Checks further files that a configuration names, and returns warnings.
+pub type CheckFiles = fn(&Config) -> Result<Vec<String>, Failure>;
+
+/// A [`Service`](raft_server_operations::Service), or the key-value server.
+pub trait Product {
+    /// How it keeps its state machine.
+    type Storage: Storage;
+    /// Its etcd ports.
+    const ETCD: OpenEtcd = None;
+    /// Checks all files of those ports, and only their certificate.
+    const ETCD_FILES: [CheckFiles; 2] = [|_| Ok(Vec::new()); 2];
+    /// The command with which a recovered cluster skips revisions, if it has revisions.
+    const SKIP: Option<fn(u64) -> Bytes> = None;
+
+    /// Its storage.
+    fn storage(&self) -> &Self::Storage;
+
+    /// Starts a node.
+    fn start(
+        self,
+        config: Config,
+        around: Surroundings,
+    ) -> impl Future<Output = Result<Running, Failure>> + Send + 'static;
+
+    /// `snapshot status`.
+    fn describe_backup(&self, file: &Path, output: Format) -> Result<(), Failure>;
+
+    /// `snapshot restore`.
+    fn restore_backup(&self, args: RestoreArgs) -> Result<(), Failure>;
+}

@@ -1,0 +1,65 @@
+//! The arguments of `snapshot`, which saves the state of a node, inspects such a file, and makes a new cluster of it.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use raft_server_operations::server::restore::ClusterIdRule;
+
+use crate::config_args::ConfigArgs;
+use crate::output::Format;
+use crate::term_floor_args::TermFloorArgs;
+use crate::verbs;
+
+/// The commands on snapshots.
+#[derive(Subcommand, Debug)]
+pub(crate) enum SnapshotCommand {
+    /// Save the state of a running node to a file (for etcd's tools, use `etcdctl snapshot save`)
+    #[command(after_help = verbs::EXIT_CODES)]
+    Save(Box<verbs::SaveArgs>),
+    /// Verify a saved snapshot, or a file of `etcdctl snapshot save`, and show what it contains
+    Status(StatusArgs),
+    /// Make the data directory of a member of a new cluster out of a saved snapshot
+    #[command(after_help = RESTORE_HELP)]
+    Restore(Box<RestoreArgs>),
+}
+
+/// How a cluster is restored.
+const RESTORE_HELP: &str = "\
+Run it for each member of the new cluster, each with its own configuration and the
+same file, then start the nodes without --bootstrap.";
+
+#[derive(Args, Debug)]
+pub(crate) struct StatusArgs {
+    /// The saved snapshot
+    pub(crate) file: PathBuf,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
+    pub(crate) output: Format,
+}
+
+#[derive(Args, Debug)]
+pub struct RestoreArgs {
+    /// The saved snapshot
+    pub file: PathBuf,
+    /// Give the new cluster the id of the saved one, whose nodes are all gone for good
+    #[arg(long)]
+    same_cluster_id: bool,
+    /// Revisions to skip, the same number for each member. Clients may remember revisions that were written after
+    /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    pub bump_revision: u64,
+    #[command(flatten)]
+    pub term_floor: TermFloorArgs,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
+    pub output: Format,
+    #[command(flatten)]
+    pub config: ConfigArgs,
+}
+
+impl RestoreArgs {
+    /// Whether the new cluster may have the id of the saved one.
+    pub const fn rule(&self) -> ClusterIdRule {
+        if self.same_cluster_id { ClusterIdRule::Same } else { ClusterIdRule::New }
+    }
+}

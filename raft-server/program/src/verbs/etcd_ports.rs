@@ -1,0 +1,55 @@
+//! The etcd ports of the key-value server, as another way to its nodes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use futures_util::future::BoxFuture;
+use raft_server_client::{Error, SnapshotTransport};
+use raft_server_protocol::wire::{RecordedMoment, RequestBody, ResponseBody};
+
+/// Returns the etcd ports that the flags or etcdctl's variables name, with a timeout. `None` in a program without them.
+pub type OpenEtcd =
+    Option<fn(Named, &LoginArgs, Option<Duration>) -> Result<Option<Arc<dyn EtcdAdmin>>, String>>;
+
+/// Sends the requests about single nodes to their etcd ports.
+pub trait EtcdAdmin: SnapshotTransport + std::fmt::Debug {
+    /// The given URLs, and whether no others may be used.
+    fn urls(&self) -> (Vec<String>, bool);
+    /// The one to use of a member's URLs.
+    fn choose(&self, urls: &str) -> Option<String>;
+    /// Sends a request that does not wait for the disk.
+    fn report<'a>(&'a self, url: &'a str, body: RequestBody) -> Pending<'a, ResponseBody>;
+    /// The figures of a member in JSON.
+    fn overview<'a>(&'a self, url: &'a str) -> Pending<'a, Vec<u8>>;
+    /// The file of a recording.
+    fn recording<'a>(&'a self, url: &'a str, moment: RecordedMoment) -> Pending<'a, Vec<u8>>;
+}
+
+/// A response to come.
+pub type Pending<'a, T> = BoxFuture<'a, Result<T, Error>>;
+
+/// The user of a command at an etcd port.
+#[derive(Args, Default, Debug)]
+#[command(
+    next_help_heading = "Connection to an etcd port (--endpoints URLS, or ETCDCTL_ENDPOINTS)"
+)]
+pub struct LoginArgs {
+    /// The user, as for etcdctl [default: ETCDCTL_USER]
+    #[arg(long, value_name = "NAME[:PASSWORD]")]
+    pub user: Option<String>,
+    /// The user's password [default: ETCDCTL_PASSWORD]
+    #[arg(long, value_name = "PASSWORD")]
+    pub password: Option<String>,
+}
+
+/// What the flags and the `RAFT_*` variables name.
+#[derive(Default, Debug)]
+#[expect(missing_docs, reason = "each field is the flag of its name")]
+pub struct Named {
+    pub endpoints: Vec<String>,
+    pub cacert: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+}

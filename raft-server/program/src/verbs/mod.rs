@@ -1,0 +1,29 @@
+//! The commands that send requests to a cluster.
+
+pub mod admin;
+pub mod clients;
+mod cluster;
+mod cluster_args;
+mod connection;
+pub mod each_node;
+mod etcd_ports;
+mod log_level;
+mod member_checks;
+mod members;
+mod outcome;
+mod record;
+mod repeat;
+mod settings;
+mod snapshot;
+mod status_watch;
+pub mod statuses;
+mod top;
+mod verb;
+
+pub use cluster_args::ClusterArgs;
+pub use connection::{ConnectionArgs, ConnectionError, ConnectionValues};
+pub use etcd_ports::{EtcdAdmin, LoginArgs, Named, OpenEtcd, Pending};
+pub use outcome::{EXIT_CODES, Ended, VerbError, exit_code};
+pub use repeat::repeat;
+pub(crate) use snapshot::{SaveArgs, save};
+pub(crate) use verb::Verb;

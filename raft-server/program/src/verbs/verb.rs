@@ -1,0 +1,63 @@
+//! The commands that send requests to any cluster.
+
+use clap::Subcommand;
+
+use super::admin::AdminArgs;
+use super::cluster_args::ClusterArgs;
+use super::etcd_ports::OpenEtcd;
+use super::outcome::{EXIT_CODES, Ended, VerbError};
+use super::{cluster, log_level, members, record, settings, snapshot, status_watch, top};
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Verb {
+    /// Compact the log of each member now, whatever its settings keep
+    #[command(after_help = EXIT_CODES)]
+    CompactLog(ClusterArgs),
+    /// Save the state of a node to a file whose name contains the index (for etcd's tools, use `etcdctl snapshot save`)
+    #[command(after_help = EXIT_CODES)]
+    Backup(snapshot::BackupArgs),
+    /// Show the status of each member, or of the nodes that --endpoints names
+    #[command(after_help = EXIT_CODES)]
+    Status(status_watch::StatusArgs),
+    /// Show the figures of the dashboard, refreshed: roles, throughput, latency, lag, disks, events
+    #[command(after_help = EXIT_CODES)]
+    Top(top::TopArgs),
+    /// Show what each member waits for, and why: no leader, no commit, slow followers
+    #[command(after_help = EXIT_CODES)]
+    Explain(AdminArgs),
+    /// Show the filter of the log of each member, or change it for some time
+    #[command(after_help = EXIT_CODES)]
+    LogLevel(log_level::LogLevelArgs),
+    /// Collect what the flight recorders of the members have kept, to explain an election or a stall
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Record(record::RecordCommand),
+    /// List and change the members of the cluster
+    #[command(after_help = EXIT_CODES)]
+    Members(Box<members::MembersArgs>),
+    /// Show and change the settings that the cluster replicates
+    #[command(after_help = EXIT_CODES)]
+    Settings(Box<settings::SettingsArgs>),
+    /// Transfer the leadership to another voter
+    #[command(after_help = EXIT_CODES)]
+    Transfer(cluster::TransferArgs),
+}
+
+impl Verb {
+    pub(crate) async fn send(self, etcd: OpenEtcd) -> Result<Ended, VerbError> {
+        match self {
+            Self::CompactLog(args) => cluster::compact_log(args).await,
+            Self::Backup(args) => snapshot::backup(args, etcd).await,
+            Self::Status(args) => match args.watch {
+                Some(interval) => status_watch::run(args.cluster, interval, etcd).await,
+                None => cluster::status(args.cluster, etcd).await,
+            },
+            Self::Top(args) => top::run(args).await,
+            Self::Explain(args) => cluster::explain(args, etcd).await,
+            Self::LogLevel(args) => log_level::run(args).await,
+            Self::Record(command) => record::run(command, etcd).await,
+            Self::Members(args) => members::run(*args).await,
+            Self::Settings(args) => settings::run(*args).await,
+            Self::Transfer(args) => cluster::transfer(args).await,
+        }
+    }
+}

@@ -1,4 +1,0 @@
-//! Signed tokens, and the keys that sign them.
-
-pub(super) mod signed_tokens;
-pub(super) mod token_keys;

@@ -1,0 +1,15 @@
+//! A typed state machine as a production service. The client needs the feature `client`, and the rest needs `service`.
+
+pub use raft_server_client::{Client, ClientConfig, Error, TypedClient};
+pub use raft_server_protocol::roles::Role;
+pub use raft_server_protocol::wire::Consistency;
+#[cfg(feature = "service")]
+pub use {
+    raft_server_operations::process::exit::Failure,
+    raft_server_operations::server::{Running, Surroundings},
+    raft_server_operations::{Service, Serving, config},
+    raft_server_port::{Action, Port, PortConfig},
+    raft_server_program::{
+        Invocation, Operation, main, run, verbs::ConnectionArgs, with_operations,
+    },
+};
