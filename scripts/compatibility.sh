@@ -8,7 +8,7 @@ mapfile -t releases < <(grep -v '^#' scripts/releases.txt)
 # What the code of a release has written after its commit, and the start of the digest of all of it.
 later_recordings=(raft-server/tests/recorded/0.1.2-final raft-testkit/tests/replay/altered-core.recording)
 later_digest=5ae0d3f7b7ae68b584276e3cc7bfeec4
-# The tests of raft-server's store, service and daemon use hidden items.
+# The tests of raft-server's store, service and daemon use items that were hidden in their release.
 crates=(raft-core raft-storage raft-transport-{mem,quic} raft-server raft-server/{node,groups,client} raft-testkit)
 # These keep their libraries.
 programs=(bench bench/groups raft-server/{fixtures,sharded-example,sqlite-example} raft-testkit/{downstream,tcp}-example)

@@ -15,6 +15,7 @@ forbid() {
 }
 
 forbid '^(rocksdb|axum|clap|mimalloc|openssl) ' -p raft-server --no-default-features --features certificates,client,metrics,quic
+forbid '^(rocksdb|openssl) ' -p raft-server --no-default-features --features service
 forbid '^(rocksdb|quinn|prometheus-client) ' -p raft-server --no-default-features
 forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features --features metrics
 forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client
@@ -33,6 +34,6 @@ if ! diff <(features_of -p same-features -e normal,build) <(features_of --worksp
 fi
 
 "$cargo" clippy -p downstream-example --all-targets -- -D warnings
-for features in "" certificates client metrics quic; do
+for features in "" certificates client metrics quic service; do
     "$cargo" clippy -p raft-server --no-default-features --features "$features" -- -D warnings
 done

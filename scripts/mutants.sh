@@ -15,7 +15,7 @@ for group in "$@"; do
         core | storage) files+=("raft-$group/src/**") ;;
         node) files+=("raft-server/node/src/**") ;;
         kv) files+=(raft-server/{protocol/src/commands,store/src}/"**") ;;
-        client) files+=(raft-server/{client/src,service/src/native_port,protocol/src/{wire,settings}}/"**") ;;
+        client) files+=(raft-server/{client/src,port/src,service/src/native_port,protocol/src/{wire,settings}}/"**") ;;
         *) echo "there is no group $group: choose from core, storage, node, kv and client" >&2 && exit 2 ;;
     esac
 done

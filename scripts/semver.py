@@ -26,7 +26,7 @@ PATH_LINTS = re.compile(
     r"(declarative_macro|enum|function|module|pub_module_level_const|pub_static|struct|trait)_missing"
 )
 # Each new setting of the server is a field of this struct; docs/reference/versioning.md states that.
-PERMITTED = re.compile(r"^  field Settings\.\w+ in raft-server/daemon/src/config/settings\.rs.*$", re.MULTILINE)
+PERMITTED = re.compile(r"^  field Settings\.\w+ in raft-server/operations/src/config/settings\.rs.*$", re.MULTILINE)
 
 
 class Api:

@@ -1,4 +1,4 @@
-//! The command line of the program `raft-server`. Each command has a module.
+//! The command line of the program `raft-server`. It adds the key-value commands to [`raft_server_program`].
 //!
 //! A program with another memory allocator, or with a name of its own, is this:
 //!

@@ -1,4 +1,4 @@
-//! A whole node of the key-value server: its configuration, its data directory, its start, and its HTTP port.
+//! A whole node of the key-value server: the store and its services, on top of [`raft_server_operations`].
 //!
 //! The program, the simulations and the benchmarks all call [`start`]. An [`Environment`] replaces the parts of the
 //! machine that a test wants to control: disks, network, clock and certificates.

@@ -110,7 +110,7 @@ impl Port {
         self.address
     }
 
-    /// The same, unless [`PortConfig::is_open`] keeps the port closed.
+    /// The same, unless [`crate::PortConfig::is_open`] keeps the port closed.
     #[must_use]
     pub fn open_address(&self) -> Option<SocketAddr> {
         self.endpoint.as_ref().map(|_| self.address)

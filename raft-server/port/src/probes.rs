@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+/// The names of etcd's alarms.
 pub const ALL_ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 const LIVE: [Check; 1] = [Check::Live];
 /// In the order in which their reasons are of use.
@@ -61,7 +62,7 @@ impl Probe {
 
     /// `None` if there is no such page. `is_strict` is [`ServiceOptions::is_readiness_strict`].
     ///
-    /// [`ServiceOptions::is_readiness_strict`]: crate::service::ServiceOptions::is_readiness_strict
+    /// [`ServiceOptions::is_readiness_strict`]: crate::options::ServiceOptions::is_readiness_strict
     #[must_use]
     pub fn of(path: &str, query: &str, is_strict: bool) -> Option<Self> {
         let pairs = || query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));

@@ -25,6 +25,8 @@ pub(crate) struct ClientFile {
 
 /// A client file that cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant has its message")]
+#[non_exhaustive]
 pub enum ClientFileError {
     #[error("cannot read the client file {}: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },

@@ -31,6 +31,8 @@ mod typed;
 pub mod variables;
 pub mod verbs;
 
+pub use client_file::ClientFileError;
 pub use operation::{Invocation, Operation, main};
 pub use product::{CheckFiles, Product};
+pub use sourced::Sourced;
 pub use typed::{run, with_operations};

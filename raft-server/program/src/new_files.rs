@@ -16,9 +16,11 @@ pub(crate) const EXECUTABLE: u32 = 0o755;
 
 /// Files that are written together, or not at all.
 #[derive(Default)]
+#[expect(missing_debug_implementations, reason = "it holds private keys")]
 pub struct NewFiles(Vec<(PathBuf, Vec<u8>, u32)>);
 
 impl NewFiles {
+    /// Adds a file with its Unix mode. Nothing is written yet.
     pub fn add(&mut self, path: PathBuf, content: impl Into<Vec<u8>>, mode: u32) {
         self.0.push((path, content.into(), mode));
     }

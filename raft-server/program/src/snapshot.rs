@@ -37,6 +37,7 @@ pub(crate) struct StatusArgs {
     pub(crate) output: Format,
 }
 
+/// The arguments of `snapshot restore`.
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
     /// The saved snapshot
@@ -48,11 +49,13 @@ pub struct RestoreArgs {
     /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     pub bump_revision: u64,
+    /// The term floor of the new cluster.
     #[command(flatten)]
     pub term_floor: TermFloorArgs,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
+    /// The configuration of the new member.
     #[command(flatten)]
     pub config: ConfigArgs,
 }

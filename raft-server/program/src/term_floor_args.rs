@@ -4,6 +4,7 @@ use clap::{Args, value_parser};
 use raft_core::Term;
 use raft_server_node::recovery::TERM_FLOOR_MAX;
 
+/// The flag `--term-floor`.
 #[derive(Args, Debug)]
 pub struct TermFloorArgs {
     /// Make all terms higher than this one, for each member. They are also higher than the microseconds since 2025,
@@ -13,6 +14,7 @@ pub struct TermFloorArgs {
 }
 
 impl TermFloorArgs {
+    /// The flag's value, if it is given.
     pub fn chosen(&self) -> Option<Term> {
         self.term_floor.map(Term)
     }

@@ -73,7 +73,9 @@ impl From<DamagedRecord> for OperationError {
 /// As [`OperationError`], for the operations of etcd's API.
 #[derive(Debug)]
 pub enum CallError {
+    /// The request is refused, with an error of etcd's API.
     Refused(Error),
+    /// The store could not be read.
     Failed(ReadError),
 }
 

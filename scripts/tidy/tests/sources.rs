@@ -16,8 +16,8 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/node/tests/health.rs",
         "virtual time does not pass within a batch of the state machine",
     ),
-    ("raft-server/service/src/service/budgets/patience.rs", "in virtual time"),
-    ("raft-server/service/src/service/budgets/request_space.rs", "in virtual time"),
+    ("raft-server/port/src/budgets/patience.rs", "in virtual time"),
+    ("raft-server/port/src/budgets/request_space.rs", "in virtual time"),
     ("raft-server/fixtures/src/background.rs", "polls a condition; the pause only frees the core"),
     (
         "raft-server/tests/process/poll.rs",

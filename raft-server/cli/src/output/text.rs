@@ -65,7 +65,6 @@ pub(super) fn key_table<'a>(
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use raft_server_protocol::commands::RangeResult;
 
     use super::*;

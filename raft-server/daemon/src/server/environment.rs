@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use raft_core::Identity;
-use raft_core::ports::{Inbox, Transport};
 use raft_server_node::NodeBuilder;
 use raft_server_operations::server::Connect;
 use raft_server_operations::telemetry::LogLevel;

@@ -47,14 +47,17 @@ impl Certificate {
         Ok(Self::read_all(path)?.swap_remove(0))
     }
 
+    /// Its DER encoding.
     pub fn der(&self) -> &[u8] {
         &self.0
     }
 
+    /// Its PEM encoding.
     pub fn pem(&self) -> String {
         pem::encode(pem::CERTIFICATE, &self.0)
     }
 
+    /// Parses its fields.
     pub fn fields(&self) -> X509Certificate<'_> {
         X509Certificate::from_der(&self.0).expect("it was parsed before").1
     }
@@ -74,6 +77,7 @@ impl Certificate {
         self.fields().serial.to_str_radix(16)
     }
 
+    /// The end of its validity.
     pub fn expires(&self) -> OffsetDateTime {
         self.fields().validity().not_after.to_datetime()
     }
@@ -116,6 +120,7 @@ impl Certificate {
         units.find_map(|unit| cluster_id(unit.as_str().ok()?.strip_prefix(CLUSTER_UNIT)?).ok())
     }
 
+    /// Whether both have the same public key.
     pub fn has_key_of(&self, other: &Self) -> bool {
         self.public_key() == other.public_key()
     }

@@ -22,7 +22,7 @@ pub struct List {
     issuer: Vec<u8>,
     /// Zero if it has none.
     pub number: BigUint,
-    pub serials: Vec<BigUint>,
+    pub(crate) serials: Vec<BigUint>,
     /// Which part of the certificates of its authority it covers, if not all.
     partition: Option<Vec<u8>>,
     der: Vec<u8>,
@@ -52,6 +52,7 @@ impl Lists {
         self.0.insert(place, list.clone());
     }
 
+    /// Adds each of the other lists.
     pub fn add_all(&mut self, others: &Self) {
         others.0.iter().for_each(|list| self.add(list));
     }

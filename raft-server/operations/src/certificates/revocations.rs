@@ -78,11 +78,13 @@ impl Revocations {
         Ok(())
     }
 
+    /// Whether the certificate's serial number is revoked.
     pub fn contains(&self, certificate: &Certificate) -> bool {
         let serial = certificate.fields().serial.clone();
         self.revoked.keys().any(|bytes| BigUint::from_bytes_be(bytes) == serial)
     }
 
+    /// Revokes a certificate as of now, unless it is revoked already.
     pub fn add(&mut self, certificate: &Certificate) {
         self.revoked
             .entry(certificate.fields().raw_serial().to_vec())

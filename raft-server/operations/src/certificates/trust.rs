@@ -14,8 +14,11 @@ use crate::terminal::printable::one_line;
 /// The files that decide whom a node or a client accepts.
 #[derive(Clone, Debug)]
 pub struct TrustFiles {
+    /// The authorities of nodes.
     pub ca: PathBuf,
+    /// The authorities of clients, if they are separate.
     pub client_ca: Option<PathBuf>,
+    /// The revocation lists.
     pub lists: Option<PathBuf>,
 }
 
@@ -37,6 +40,7 @@ impl TrustFiles {
         })
     }
 
+    /// Reads the files. An unreadable file counts as empty.
     pub fn read(&self) -> Trust {
         let read = |path: &Path| Certificate::read_all(path).unwrap_or_default();
         Trust {

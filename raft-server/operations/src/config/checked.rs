@@ -24,7 +24,7 @@ pub struct Config {
     pub cluster: ClusterId,
     /// This node.
     pub node: NodeId,
-    /// The directory of the log, the key-value store and the snapshots.
+    /// The directory of the log, the state machine and the snapshots.
     pub data_dir: PathBuf,
     /// The store of a new log.
     pub(crate) log_store: LogStoreKind,
@@ -115,5 +115,6 @@ pub struct ClientSettings {
     pub(crate) identity_request_bytes_max: Option<usize>,
     pub(crate) connection_response_bytes_max: Option<usize>,
     pub(crate) identity_response_bytes_max: Option<usize>,
+    /// How many reads may wait for the disk at a time.
     pub disk_reads_max: Option<usize>,
 }

@@ -46,7 +46,9 @@ pub struct EtcdPort {
     pub client_identity: ClientIdentity,
     /// Its certificate and its authorities, if they are not used as those of the node are.
     pub files: Option<TcpFiles>,
+    /// The TLS ciphers that the port accepts.
     pub ciphers: Ciphers,
+    /// Whether passwords are accepted without TLS.
     pub accepts_plain_passwords: bool,
     /// Whether `0.0.0.0` stands for the addresses of IPv6 too, as in the URLs of etcd.
     pub binds_both_families: bool,

@@ -40,12 +40,12 @@ const FORCED: &str = "forced";
 static UPDATE: Mutex<()> = Mutex::new(());
 
 /// What the identity file of a data directory states. It is written before the log and the
-/// key-value store are created, and is the only record of the incarnation then.
+/// state machine are created, and is the only record of the incarnation then.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeRecord {
     /// The node and its incarnation.
     pub identity: Identity,
-    /// [`Stage::Creating`] until the log and the key-value store exist and the log is bootstrapped:
+    /// [`Stage::Creating`] until the log and the state machine exist and the log is bootstrapped:
     /// until then the node has not started.
     pub stage: Stage,
     /// The fingerprint of the membership that this node was bootstrapped with. If it joined a running

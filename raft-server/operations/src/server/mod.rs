@@ -1,4 +1,4 @@
-//! A whole node : its data on disk, its ports, its start and its shutdown.
+//! A whole node: its data on disk, its ports, its start and its shutdown.
 
 mod cluster_mark;
 mod console;

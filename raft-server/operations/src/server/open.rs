@@ -25,7 +25,7 @@ const TARGET: &str = "raft_server::server::open";
 
 /// The directory of the log inside the data directory.
 pub const LOG_DIRECTORY: &str = "log";
-/// The directory of the key-value store inside the data directory.
+/// The directory of the state machine inside the data directory.
 pub const STORE_DIRECTORY: &str = "store";
 /// The directory of the snapshots inside the data directory.
 pub const SNAPSHOT_DIRECTORY: &str = "snapshots";
@@ -71,7 +71,7 @@ pub(super) struct Opened<M> {
     pub(super) record: NodeRecord,
     /// The log.
     pub(super) log: RecoveredLog,
-    /// The key-value store.
+    /// The state machine.
     pub(super) store: M,
     /// The snapshots. Incomplete ones are removed.
     pub(super) snapshots: FileSnapshotStore,

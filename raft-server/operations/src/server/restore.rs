@@ -40,12 +40,15 @@ pub enum ClusterIdRule {
 pub struct Beginning {
     /// The last entry that it covers.
     pub last: LogId,
+    /// The size of the saved state.
     pub size_bytes: u64,
+    /// How many revisions the new cluster skips.
     pub skipped_revisions: u64,
     /// Members with another one refuse this node.
     pub fingerprint: u64,
     /// The same at all members that begin with this state.
     pub origin: Origin,
+    /// The term floor that the operator has chosen.
     pub chosen_floor: Option<Term>,
 }
 

@@ -30,10 +30,12 @@ pub enum Reached {
     /// So many keys, of so many.
     Keys(u64, u64),
     /// So many milliseconds of a load, of so many; its current rate, and its errors so far.
+    #[expect(missing_docs, reason = "the variant describes its fields")]
     Load { milliseconds: u64, of: u64, per_second: u64, errors: u64 },
 }
 
 impl Progress {
+    /// Starts timing the work that `what` names.
     pub fn new(what: impl Into<String>) -> Self {
         let started = Instant::now();
         let shown = io::stderr().is_terminal().then_some(started);
@@ -76,6 +78,7 @@ pub struct ShownSource<'a> {
 }
 
 impl<'a> ShownSource<'a> {
+    /// Shows the progress of reading `source`, under the name `what`.
     pub fn new(what: &'static str, source: &'a mut dyn SnapshotSource, total_bytes: u64) -> Self {
         Self { source, progress: Progress::new(what), read_bytes: 0, total_bytes }
     }

@@ -161,7 +161,6 @@ impl Saves {
         part.or_else(|| self.state().end_at(id, offset)).unwrap_or_else(|| failed(NOT_KEPT))
     }
 
-    /// The map changes as a whole, so it is consistent after a panic under the lock.
     /// What the flight recorder has about a moment. The caller checks the rights, and keeps the share until it has
     /// sent the recording.
     pub async fn recording(
@@ -188,6 +187,7 @@ impl Saves {
         }
     }
 
+    /// The map changes as a whole, so it is consistent after a panic under the lock.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

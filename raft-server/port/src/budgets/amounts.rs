@@ -42,6 +42,7 @@ pub enum Fit {
 struct Waiter<'a>(&'a Budget);
 
 impl Budget {
+    /// An unused budget of `max`.
     pub fn new(max: usize) -> Arc<Self> {
         let (used, waiting, served, turn, freed) = Default::default();
         Arc::new(Self { used, max, waiting, served, turn, freed })
@@ -88,10 +89,12 @@ impl Budget {
         self.served.load(SeqCst)
     }
 
+    /// The size of the budget.
     pub const fn max(&self) -> usize {
         self.max
     }
 
+    /// Whether nothing is free.
     pub fn is_used_up(&self) -> bool {
         self.used() >= self.max
     }
@@ -120,10 +123,11 @@ impl Budget {
 }
 
 impl Share {
-    pub const fn amount(&self) -> usize {
+    pub(crate) const fn amount(&self) -> usize {
         self.amount
     }
 
+    /// The budget that this share counts against.
     pub fn budget(&self) -> Arc<Budget> {
         Arc::clone(&self.budget)
     }
@@ -163,10 +167,12 @@ pub struct ByIdentity {
 }
 
 impl ByIdentity {
+    /// Gives each identity a budget of `max`.
     pub fn new(max: usize) -> Self {
         Self { max, budgets: Mutex::default() }
     }
 
+    /// The budget of an identity, created on first use.
     pub fn of(&self, identity: &str) -> Arc<Budget> {
         let mut budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(budget) = budgets.get(identity).and_then(Weak::upgrade) {

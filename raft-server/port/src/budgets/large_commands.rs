@@ -34,6 +34,7 @@ pub struct Admitted<'a> {
 }
 
 impl LargeCommands {
+    /// An empty queue.
     pub const fn new() -> Self {
         Self {
             window: Semaphore::const_new(WINDOW_BYTES as usize),

@@ -2,7 +2,7 @@
 //! The connections of an identity share them, at both ports.
 //!
 //! A request whose response may be large is charged before anything is proposed for it. The native port charges the
-//! largest possible response, and the [gate](crate::gate) an estimate for commands of etcd's API. The charge is
+//! largest possible response, and the etcd port an estimate for commands of etcd's API. The charge is
 //! corrected once the size is known. While a budget is exhausted, requests wait.
 //!
 //! Responses that a client does not read keep their charge. So the etcd port has [classes](Class) with separate budgets.
@@ -79,6 +79,7 @@ pub struct Charge {
 }
 
 impl MessageBudgets {
+    /// Takes the limits for a connection's responses, an identity's responses and an identity's requests.
     pub fn new(
         connection_bytes_max: usize,
         identity_bytes_max: usize,
@@ -95,6 +96,7 @@ impl MessageBudgets {
         }
     }
 
+    /// The counters of all these budgets.
     pub const fn usage(&self) -> &Arc<Usage> {
         &self.usage
     }
@@ -241,6 +243,7 @@ impl Charge {
         self.resize(usize::try_from(bytes).unwrap_or(usize::MAX).min(self.bytes));
     }
 
+    /// Whether [`Share::may_grow`] holds in each budget.
     pub fn may_grow(&self) -> bool {
         self.shares.iter().all(Share::may_grow)
     }

@@ -37,12 +37,13 @@ pub struct RequestBudget {
 }
 
 /// Up to how many eighths each use may fill the budget without reservations.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub enum Unreserved {
     /// The beginning of a large request, or requests of a stream that wait for their turn.
     Early = 4,
     /// What has arrived of a request that gives its reservation up.
     Slow = 6,
+    /// A short request.
     Short = 7,
     /// A message of a stream. It cannot wait in a queue: it is not read while its client is slow.
     OfStream = 8,
@@ -92,10 +93,12 @@ impl RequestBudget {
 }
 
 impl RequestSpace {
+    /// Space that holds nothing of the budget yet.
     pub const fn new(budget: Arc<RequestBudget>) -> Self {
         Self { budget, held: Held::Nothing }
     }
 
+    /// The budget that this space counts against.
     pub const fn budget(&self) -> &Arc<RequestBudget> {
         &self.budget
     }
@@ -137,6 +140,7 @@ impl RequestSpace {
         }
     }
 
+    /// Holds a reservation, and starts the time in which the request must arrive.
     pub fn set_reserved(&mut self, share: Share) {
         let now = Instant::now();
         self.held = Held::Reserved { share, due: now + RESERVED_TIME, advanced: (now, 0) };

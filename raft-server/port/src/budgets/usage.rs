@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// (`waits`) or for space for itself.
 #[derive(Debug, Default)]
 pub struct Usage {
-    pub charged_bytes: AtomicU64,
-    pub charged_bytes_peak: AtomicU64,
-    pub waits: AtomicU64,
-    pub request_waits: AtomicU64,
+    pub(crate) charged_bytes: AtomicU64,
+    pub(crate) charged_bytes_peak: AtomicU64,
+    pub(crate) waits: AtomicU64,
+    pub(crate) request_waits: AtomicU64,
 }
 
 impl Usage {
-    pub fn add(&self, bytes: usize) {
+    pub(crate) fn add(&self, bytes: usize) {
         let total = self.charged_bytes.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
         self.charged_bytes_peak.fetch_max(total, Ordering::Relaxed);
     }

@@ -45,7 +45,7 @@ impl SignedTokens {
         Ok(Self { keys: settings.load()?, settings: settings.clone(), verified: Mutex::default() })
     }
 
-    /// `revision` is that of [`Users`], and `now` in seconds since 1970.
+    /// `revision` is that of `Users`, and `now` in seconds since 1970.
     pub fn issue(
         &self,
         (user, generation): (&str, u64),

@@ -30,10 +30,13 @@ pub struct RequestReporter {
 }
 
 /// What a port knows of a request when it arrives.
+#[expect(missing_debug_implementations, reason = "it holds a closure")]
 pub struct TimedRequest<'a> {
+    /// The request's name in reports.
     pub method: &'static str,
     /// Called only for a report.
     pub client: &'a (dyn Fn() -> String + Sync),
+    /// The caller's trace context.
     pub parent: Option<TraceParent>,
 }
 

@@ -29,9 +29,7 @@ pub(super) fn how_to_continue(cluster: &DevCluster) -> String {
         "To run the cluster again:\n\n  {program} dev --dir {path}\n\n\
          and in another terminal:\n\n  \
            export RAFT_CLIENT={client}\n  \
-           {program} put greeting hello\n  \
-           {program} get greeting\n  \
-           {program} status\n"
+           {requests}{program} status\n"
     )
 }
 
@@ -62,9 +60,7 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64, restarts: bool) -
         "Dashboard: http://{http_of_follower}/dashboard\n\n\
          In another terminal:\n\n  \
            export RAFT_CLIENT={client}\n  \
-           {program} put greeting hello\n  \
-           {program} get greeting\n  \
-           {program} status\n  \
+           {requests}{program} status\n  \
            {program} members\n  \
            curl http://{http}/readyz\n  \
            kill -9 {pid}\n  \

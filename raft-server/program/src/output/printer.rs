@@ -37,6 +37,7 @@ pub struct Printer {
 }
 
 impl Printer {
+    /// A printer for this format.
     pub const fn new(format: Format) -> Self {
         Self { format }
     }

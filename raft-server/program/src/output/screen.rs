@@ -40,7 +40,7 @@ impl Screen {
     }
 
     /// The room that the next frame has. It changes with the window.
-    pub fn size(&self) -> ScreenSize {
+    pub(crate) fn size(&self) -> ScreenSize {
         let reported = rustix::termios::tcgetwinsize(io::stdout()).ok();
         let size = reported.filter(|size| size.ws_col > 0 && size.ws_row > 0);
         let size = size.map_or(SIZE_DEFAULT, |size| ScreenSize {

@@ -190,7 +190,6 @@ fn hex(byte: u8) -> String {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, Incarnation, LogId, LogIndex, Term};
-    use raft_server_protocol::commands::RangeResult;
     use raft_server_protocol::space::{SpaceLevel, SpaceReport};
     use raft_server_protocol::wire::{FollowerReport, MemberRole};
 

@@ -11,6 +11,7 @@ use crate::output::{Format, Printer};
 /// The cluster, and the format of the result.
 #[derive(Args, Debug)]
 pub struct ClusterArgs {
+    /// How to reach the cluster.
     #[command(flatten)]
     pub connection: ConnectionArgs,
     /// Output format

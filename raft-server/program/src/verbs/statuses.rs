@@ -28,6 +28,7 @@ pub struct Statuses {
 }
 
 impl Statuses {
+    /// Starts with no status known or requested.
     pub fn new(admin: Admin) -> Self {
         let (nodes, requested) = (BTreeMap::new(), BTreeMap::new());
         Self { admin, nodes, requests: JoinSet::new(), requested }

@@ -49,6 +49,7 @@ impl Grants {
         })
     }
 
+    /// Fails unless the client may read this range.
     pub fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());

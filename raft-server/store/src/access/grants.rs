@@ -215,6 +215,7 @@ impl Grants {
         if returns_previous { self.require(Right::Read(keys.clone())) } else { Ok(()) }
     }
 
+    /// Fails unless the client has this right.
     pub fn require(&self, right: Right) -> Result<(), Denied> {
         if self.user.as_ref().is_some_and(|user| !user.has(&right)) {
             return Err(Denied { client: self.client.clone(), right, source_of_rights: USERS });

@@ -20,10 +20,13 @@ pub const LOCKED: &str = "!";
 /// The users and roles of the store.
 #[derive(Clone, Default, Debug)]
 pub struct Users {
+    /// Whether authentication is enabled.
     pub is_enabled: bool,
     /// Rises with every change of users and roles. It may stay the same when `is_enabled` is set.
     pub revision: u64,
+    /// The users, by name.
     pub users: BTreeMap<String, User>,
+    /// The roles, by name.
     pub roles: BTreeMap<String, Role>,
     /// Follows from the two above, for each list of roles that a user has.
     rights: BTreeMap<Vec<String>, Arc<UserRights>>,
@@ -32,8 +35,8 @@ pub struct Users {
 /// The records that a change has written or removed.
 #[derive(Default, Debug)]
 pub struct Changed {
-    pub users: Vec<String>,
-    pub role: Option<String>,
+    pub(crate) users: Vec<String>,
+    pub(crate) role: Option<String>,
 }
 
 impl Changed {

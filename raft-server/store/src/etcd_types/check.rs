@@ -20,10 +20,12 @@ const ALL_OPS_MAX: usize = 8192 + OPS_MAX;
 /// The most transactions within each other. Decoders of protocol buffers stop at about 50.
 pub(super) const DEPTH_MAX: usize = 32;
 
+/// Refuses an empty key.
 pub const fn check_key(key: &[u8]) -> Result<(), Error> {
     if key.is_empty() { Err(Error::EMPTY_KEY) } else { Ok(()) }
 }
 
+/// Refuses an empty key, and an unknown sort order or target.
 pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     check_key(&range.key)?;
     let is_known = SortOrder::try_from(range.sort_order).is_ok()
@@ -31,6 +33,7 @@ pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     if is_known { Ok(()) } else { Err(Error::INVALID_SORT) }
 }
 
+/// Refuses an empty key, and options that contradict each other.
 pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     check_key(&put.key)?;
     if put.ignore_value && !put.value.is_empty() {
@@ -42,6 +45,7 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     Ok(())
 }
 
+/// Checks a transaction's operations, their number and their nesting.
 pub fn check_txn(txn: &TxnRequest, ops_max: usize) -> Result<(), Error> {
     check_lists(txn, ops_max, DEPTH_MAX)?;
     if count_ops(txn) > ALL_OPS_MAX.max(ops_max.saturating_mul(2)) {

@@ -15,11 +15,14 @@ pub type LeaseId = NonZeroI64;
 /// The keys from `start`, included, to `end`, excluded: a [`KeyRange`] whose end is computed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Interval {
+    /// The first key.
     pub start: Bytes,
+    /// The exclusive end; `None` if there is no upper bound.
     pub end: Option<Bytes>,
 }
 
 impl Interval {
+    /// The keys of a native range.
     pub fn of(range: &KeyRange) -> Self {
         Self { start: range.start().clone(), end: range.end() }
     }
@@ -35,10 +38,12 @@ impl Interval {
         start..self.end.as_ref().map_or(sorted.len(), below).max(start)
     }
 
+    /// Whether the key is in the interval.
     pub fn contains(&self, key: &[u8]) -> bool {
         &self.start[..] <= key && self.end.as_ref().is_none_or(|end| key < &end[..])
     }
 
+    /// Whether no key can be in the interval.
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.start)
     }

@@ -31,6 +31,7 @@ struct Read {
 }
 
 impl CommandReads {
+    /// The reads of one operation.
     pub fn of(op: &Op) -> Self {
         let mut reads = Self::default();
         if let Op::Put(put) = op {
@@ -43,6 +44,7 @@ impl CommandReads {
         reads
     }
 
+    /// The reads of both branches of a transaction.
     pub fn of_txn(txn: &TxnRequest) -> Self {
         let (mut branches, mut own_bytes) = ([Vec::new(), Vec::new()], 0);
         for (reads, ops) in branches.iter_mut().zip([&txn.success, &txn.failure]) {

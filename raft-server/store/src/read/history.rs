@@ -39,14 +39,18 @@ pub struct HistoryBytes {
 /// The events that a watch receives.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct EventFilter {
+    /// The watched keys.
     pub keys: Interval,
+    /// Whether puts are selected.
     pub has_puts: bool,
+    /// Whether deletions are selected.
     pub has_deletions: bool,
+    /// Whether events include the key's previous version.
     pub has_previous: bool,
 }
 
 impl EventFilter {
-    pub fn selects(&self, change: &Change) -> bool {
+    pub(crate) fn selects(&self, change: &Change) -> bool {
         let has_kind =
             if change.kind() == Kind::Deleted { self.has_deletions } else { self.has_puts };
         has_kind && self.keys.contains(&change.key)
@@ -57,6 +61,7 @@ impl EventFilter {
 #[derive(Debug)]
 pub enum History {
     /// All events up to this revision, in order.
+    #[expect(missing_docs, reason = "the variant describes its fields")]
     Events { events: Vec<Event>, up_to: Revision },
     /// The history begins later, with this revision.
     Compacted(Revision),

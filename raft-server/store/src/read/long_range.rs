@@ -28,6 +28,7 @@ pub struct LongRange {
 pub enum RangeTurn {
     /// With the hold of its revision, if the bounds of a response have cut it short.
     Ended(QueryResult, Option<ListedRevision>),
+    /// The range needs another turn.
     Interrupted(LongRange),
 }
 
@@ -45,11 +46,13 @@ impl LongRange {
         Self { scan, ..Self::new(request) }
     }
 
+    /// A range of which nothing is read yet.
     pub fn new(request: RangeRequest) -> Self {
         let collector = Box::new(Collector::new(&request, None));
         Self { request, scan: None, collector }
     }
 
+    /// Whether a part of the range is read.
     pub fn has_begun(&self) -> bool {
         self.passed() > 0
     }

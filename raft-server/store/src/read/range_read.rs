@@ -178,6 +178,7 @@ impl RangeRest {
         self.has_short_parts = has_short_parts;
     }
 
+    /// Whether no keys remain.
     pub fn has_ended(&self) -> bool {
         self.selected.is_empty() && self.tail_keys == 0
     }

@@ -13,6 +13,7 @@ impl Waiting {
         self.0.store(true, Ordering::Relaxed);
     }
 
+    /// Whether the caller has stopped waiting.
     pub fn has_ended(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -22,8 +23,11 @@ impl Waiting {
 /// well. None of it decides the outcome of a command in the log.
 #[derive(Debug)]
 pub struct Work {
+    /// How many keys may still be read.
     pub keys: u64,
+    /// How many bytes may still be read.
     pub bytes: u64,
+    /// Whether the caller still waits for the result.
     pub waiting: Waiting,
 }
 

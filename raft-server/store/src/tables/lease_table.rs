@@ -7,6 +7,7 @@ use crate::etcd_types::store::Lease;
 /// The identity whose budget the leases of another cluster count for.
 pub(crate) const IMPORTED_OWNER: &str = "import";
 
+/// The store's leases, in memory.
 #[derive(Default, Debug)]
 pub struct LeaseTable {
     by_grant: BTreeMap<u64, Lease>,
@@ -42,14 +43,17 @@ impl LeaseTable {
         &self.ending
     }
 
+    /// The number of leases.
     pub fn len(&self) -> usize {
         self.by_grant.len()
     }
 
+    /// Whether there is no lease.
     pub fn is_empty(&self) -> bool {
         self.by_grant.is_empty()
     }
 
+    /// The number of leases of one owner.
     pub fn count_of(&self, owner: &str) -> usize {
         self.by_owner.get(owner).copied().unwrap_or(0)
     }
@@ -63,6 +67,7 @@ impl LeaseTable {
         self.by_grant.insert(lease.granted_at, lease);
     }
 
+    /// Removes a lease, if it exists.
     pub fn remove(&mut self, id: i64) {
         let Some(lease) = self.grants.remove(&id).and_then(|at| self.by_grant.remove(&at)) else {
             return;

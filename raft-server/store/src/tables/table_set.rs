@@ -27,6 +27,7 @@ use crate::format::record_keys::{
 pub struct Tables {
     /// Changes after this revision are in the index of changes. `None` until the store is upgraded.
     pub(crate) indexed_after: Option<Revision>,
+    /// The leases.
     pub leases: LeaseTable,
     /// Those of removed nodes stay.
     pub members: BTreeMap<u64, Member>,
@@ -34,7 +35,9 @@ pub struct Tables {
     pub(crate) alarms: BTreeSet<(i32, u64)>,
     /// What automatic compaction keeps, if that is set for the whole cluster.
     pub retention: Option<Retention>,
+    /// The users and roles of etcd's API.
     pub users: Users,
+    /// The simple tokens of logins.
     pub tokens: Tokens,
     /// Set from an import with `--follow` to the cut-over.
     pub following: Option<Following>,
@@ -132,6 +135,7 @@ impl Tables {
         self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
     }
 
+    /// Whether an alarm of this kind is raised.
     pub fn has_alarm(&self, kind: AlarmType) -> bool {
         self.alarms().any(|alarm| alarm.alarm() == kind)
     }

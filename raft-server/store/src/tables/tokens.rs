@@ -17,6 +17,7 @@ use crate::etcd_types::store::{Account, Login};
 /// The oldest tokens are forgotten beyond this.
 const TOKENS_MAX: usize = 100_000;
 
+/// The simple tokens of logins, in memory.
 #[derive(Default, Debug)]
 pub struct Tokens {
     /// With the time of the last use at this node.

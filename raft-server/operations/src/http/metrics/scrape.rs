@@ -271,7 +271,7 @@ top of the table down to `raft_voters_connected`.
 | --- | --- | --- | --- |
 ";
 
-    pub fn page() -> String {
+    pub(crate) fn page() -> String {
         page_of(sample::healthy_node())
     }
 
