@@ -43,10 +43,10 @@ pub(super) async fn request(call: Call, mut input: Input) -> Result<Response, Er
 /// Responds with the figures of this member in JSON, or with no bytes while it starts.
 pub(super) async fn overview(call: Call, mut input: Input) -> Result<Response, Error> {
     call.encoded_request(&mut input).await?;
-    call.services().readiness().check_access_is_known().await?;
-    call.services().auth().permit_administration(call.caller(), "read the overview").await?;
+    call.services().readiness.check_access_is_known().await?;
+    call.services().auth.permit_administration(call.caller(), "read the overview").await?;
     let room = call.peer.budget.wait(Class::Short, REPORT_BYTES, Fit::Any).await;
-    let overview = call.services().peers().own_overview().await.to_vec();
+    let overview = call.services().peers.own_overview().await.to_vec();
     drop(room);
     call.respond_in(Class::Short, &overview)
 }
@@ -54,9 +54,9 @@ pub(super) async fn overview(call: Call, mut input: Input) -> Result<Response, E
 /// Responds with the parts of a recording. Unlike other streams, it goes on at a member whose store differs.
 pub(super) async fn recording(call: Call, mut input: Input) -> Result<Response, Error> {
     let moment = native_request(&call, &mut input).await?;
-    call.services().readiness().check_access_is_known().await?;
-    call.services().backups().permit_saving(call.caller()).await?;
-    let (file, place) = call.services().backups().recording(moment).await?;
+    call.services().readiness.check_access_is_known().await?;
+    call.services().shared.backups.permit_saving(call.caller()).await?;
+    let (file, place) = call.services().shared.backups.recording(moment).await?;
     let encoding = call.encoding;
     let parts = recording_parts(file, place).map(move |part| {
         let mut chunk = Vec::new();
@@ -80,20 +80,20 @@ async fn native_request<M: DeserializeOwned>(call: &Call, input: &mut Input) -> 
 async fn respond(call: &Call, body: RequestBody) -> Result<ResponseBody, Error> {
     let (services, caller) = (call.services(), call.caller());
     if let RequestBody::Snapshot(request) = body {
-        services.backups().back_up(caller, request).await.map(ResponseBody::Snapshot)
+        services.shared.backups.back_up(caller, request).await.map(ResponseBody::Snapshot)
     } else if matches!(body, RequestBody::Status) {
-        services.auth().permit_health_check(caller).await?;
+        services.auth.permit_health_check(caller).await?;
         let config = &call.peer.port.config.clients;
         let space = config.space.as_deref();
-        let report = status(services.replica().node(), services.replica().reader(), space).await;
+        let report = status(&services.node, &services.reader, space).await;
         Ok(ResponseBody::Status(Box::new(report)))
     } else if matches!(body, RequestBody::Membership) {
-        services.auth().permit_health_check(caller).await?;
+        services.auth.permit_health_check(caller).await?;
         Ok(ResponseBody::Membership(membership(call).await))
     } else if matches!(body, RequestBody::Explain) {
-        services.readiness().check_access_is_known().await?;
-        services.auth().permit_administration(caller, "read the explanation").await?;
-        Ok(ResponseBody::Explanation(Box::new(explain(services.replica().node()).await)))
+        services.readiness.check_access_is_known().await?;
+        services.auth.permit_administration(caller, "read the explanation").await?;
+        Ok(ResponseBody::Explanation(Box::new(explain(&services.node).await)))
     } else {
         Err(not_served())
     }
@@ -101,10 +101,10 @@ async fn respond(call: &Call, body: RequestBody) -> Result<ResponseBody, Error> 
 
 /// The membership, in which the client address of a member is its client URLs, separated by commas.
 async fn membership(call: &Call) -> MembershipReport {
-    let (node, listed) = (call.services().replica().node(), &call.peer.port.config.clients.members);
+    let (node, listed) = (&call.services().node, &call.peer.port.config.clients.members);
     let status = node.status().await;
     let mut report = Members::new(node, listed.clone()).report(&status);
-    call.services().replica().reader().tables(|tables| {
+    call.services().reader.tables(|tables| {
         for member in &mut report.members {
             let urls = tables.members.get(&member.node.get()).map(|it| it.client_urls.join(","));
             member.client_address = urls.filter(|urls| !urls.is_empty());

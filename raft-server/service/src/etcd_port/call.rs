@@ -14,7 +14,7 @@ use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
 use super::read_ahead::ReadAhead;
-use crate::service::{Caller, MethodCounters, Services, UNCHARGED_BYTES, WhenWoken};
+use crate::service::{Caller, MethodCounters, Parts, UNCHARGED_BYTES, WhenWoken};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -34,7 +34,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) fn services(&self) -> &Services {
+    pub(super) fn services(&self) -> &Arc<Parts> {
         &self.peer.port.services
     }
 
@@ -159,17 +159,17 @@ impl Call {
 
     /// Waits until a call that may last long must end: its client turns to another member then.
     pub(super) fn interruption(&self) -> impl Future<Output = Error> + Send + use<> {
-        let (services, requires_leader) = (self.services().clone(), self.requires_leader);
+        let (services, requires_leader) = (Arc::clone(self.services()), self.requires_leader);
         let mut stopping = self.peer.port.stopping.subscribe();
         async move {
-            let time_max = TIMEOUTS_WITHOUT_LEADER * services.replica().election_timeout();
+            let time_max = TIMEOUTS_WITHOUT_LEADER * services.replica.election_timeout();
             tokio::select! {
                 biased;
                 () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
-                _ = services.replica().node().stopped() => Error::STOPPED,
-                () = services.readiness().until_excluded() => Error::STOPPED,
-                error = services.corruption().until_state_differs() => error,
-                () = services.readiness().without_leader(time_max), if requires_leader => Error::NO_LEADER,
+                _ = services.node.stopped() => Error::STOPPED,
+                () = services.readiness.until_excluded() => Error::STOPPED,
+                error = services.shared.corruption.until_state_differs() => error,
+                () = services.readiness.without_leader(time_max), if requires_leader => Error::NO_LEADER,
             }
         }
     }

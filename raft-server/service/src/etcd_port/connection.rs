@@ -140,7 +140,7 @@ async fn serve(
         }
         Err(error) => return log_refusal(&port, from, &error),
     };
-    let is_excluded = port.services.readiness().is_excluded();
+    let is_excluded = port.services.readiness.is_excluded();
     let tls = if is_excluded { &ready.excluded } else { &ready.usual };
     let stream = match timeout(HANDSHAKE_TIME_MAX, tls.accept(stream)).await {
         Ok(Ok(stream)) => stream,
@@ -247,7 +247,7 @@ async fn serve_http(
     let Ok(Some(stream)) = begun else { return };
     let (version, peer) = (stream.version, Arc::new(peer));
     let (services, is_http2) = (&peer.port.services, version == Version::HTTP_2);
-    if is_http2 && services.readiness().is_excluded() {
+    if is_http2 && services.readiness.is_excluded() {
         return;
     }
     let stream = Corked::new(stream, version, ping);
@@ -255,7 +255,7 @@ async fn serve_http(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stops| *stops).map(drop) => {}
-            () = services.readiness().until_excluded(), if is_http2 => {}
+            () = services.readiness.until_excluded(), if is_http2 => {}
             () = sleep(reconnect_after.unwrap_or_default()), if reconnect_after.is_some() => {}
         }
     };

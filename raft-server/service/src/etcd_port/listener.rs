@@ -94,13 +94,13 @@ impl EtcdApi {
         let handle = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
         let (services, tasks) = services.for_runtime(&handle);
         // So that the metrics exist before the first call.
-        services.replica().method_counters(routes::PATHS);
+        services.parts.replica.method_counters(routes::PATHS);
         let port = Arc::new(Port {
             calls: ByIdentity::new(CALLS_MAX),
             refusal_log: LogLimit::default(),
             stopping: watch::Sender::new(false),
             config,
-            services,
+            services: services.parts,
         });
         let places = port.config.clients.connections_max.min(Semaphore::MAX_PERMITS);
         let (places, mut accepting) = (Arc::new(Semaphore::new(places)), JoinSet::new());
@@ -125,7 +125,7 @@ impl EtcdApi {
         self.port.stopping.send_replace(true);
         let ended = async {
             self.port.stopping.closed().await;
-            self.port.services.locks().until_withdrawn().await;
+            self.port.services.locks.until_withdrawn().await;
         };
         if timeout(grace, ended).await.is_err() {
             tracing::debug!(target: TARGET, "closing connections of etcd's clients with calls in progress");

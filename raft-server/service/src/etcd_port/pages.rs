@@ -48,17 +48,16 @@ pub(super) async fn get(peer: &Arc<Peer>, uri: &Uri) -> Option<Response> {
         }
         "/metrics" => metrics(Arc::clone(peer), port.config.metrics.clone()?).await?,
         path => {
-            let is_strict = port.services.replica().options().is_readiness_strict;
+            let is_strict = port.services.replica.options().is_readiness_strict;
             let probe = Probe::of(path, uri.query().unwrap_or_default(), is_strict)?;
             // As with etcd, the type of `/health` is not that of its content. The future is large.
-            let (status, text) = match Box::pin(
-                probe.respond(|it| port.services.health().counted_check(it)),
-            )
-            .await
-            {
-                Ok(text) => (StatusCode::OK, text),
-                Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
-            };
+            let (status, text) =
+                match Box::pin(probe.respond(|it| port.services.shared.health.counted_check(it)))
+                    .await
+                {
+                    Ok(text) => (StatusCode::OK, text),
+                    Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
+                };
             page(status, TEXT, charged(peer, Class::Short, text.into(), Vec::new()))
         }
     })

@@ -9,12 +9,12 @@ use tokio::sync::watch;
 use super::config::EtcdApiConfig;
 use super::executor::Executor;
 use super::unsent::Unsent;
-use crate::service::{Caller, Services};
+use crate::service::{Caller, Parts};
 
 #[derive(Debug)]
 pub(super) struct Port {
     pub(super) config: EtcdApiConfig,
-    pub(super) services: Services,
+    pub(super) services: Arc<Parts>,
     pub(super) calls: ByIdentity,
     pub(super) refusal_log: LogLimit,
     /// Becomes true when the port closes. Each connection has a receiver.
@@ -38,7 +38,7 @@ pub(super) struct Peer {
 impl Peer {
     pub(super) fn new(port: Arc<Port>, caller: Caller, is_local_plain_text: bool) -> Self {
         let identity = caller.identity(None);
-        let budget = Arc::new(port.services.replica().message_budgets().connection(&identity));
+        let budget = Arc::new(port.services.replica.message_budgets().connection(&identity));
         Self {
             calls: port.calls.of(&identity),
             caller: caller.with_budget(Arc::clone(&budget)),

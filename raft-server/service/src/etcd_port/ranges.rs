@@ -34,7 +34,7 @@ enum Form {
 
 impl Call {
     pub(super) async fn range(self, request: RangeRequest) -> Result<Response, Error> {
-        let (response, parts) = self.services().keys().range(self.caller(), request).await?;
+        let (response, parts) = self.services().keys.range(self.caller(), request).await?;
         let Some(parts) = parts else { return self.respond_in(Class::Range, &response) };
         let (encoding, mut first) = (self.encoding, Vec::new());
         if encoding == Encoding::Grpc {
@@ -54,7 +54,7 @@ impl Call {
     /// The same range with a message for each part. Merged, they are the response of [`Self::range`].
     pub(super) async fn range_stream(self, request: RangeRequest) -> Result<Response, Error> {
         check_stream(&request)?;
-        let (mut response, parts) = self.services().keys().range(self.caller(), request).await?;
+        let (mut response, parts) = self.services().keys.range(self.caller(), request).await?;
         self.counters.add_streamed(1);
         let Some(parts) = parts else { return self.respond_in(Class::Range, &message(response)) };
         let (kvs, mut first) = (std::mem::take(&mut response.kvs), Vec::new());

@@ -71,25 +71,25 @@ pub(super) async fn respond(peer: &Arc<Peer>, head: &Parts, body: RequestBody) -
     match method {
         Some((place, method)) if head.method == hyper::Method::POST => {
             let (services, client) = (&peer.port.services, || peer.caller.identity(None));
-            let bytes_max = services.replica().options().request_bytes_max;
+            let bytes_max = services.replica.options().request_bytes_max;
             let Traits { is_about_the_member, timed_name } = TRAITS[place];
-            let counters = &services.replica().method_counters(routes::PATHS)[place];
-            let (counted, whole) = (services.replica().count_request(), counters.begin());
+            let counters = &services.replica.method_counters(routes::PATHS)[place];
+            let (counted, whole) = (services.replica.count_request(), counters.begin());
             let serve = || async {
                 if !is_about_the_member {
-                    services.corruption().check_state().await?;
+                    services.shared.corruption.check_state().await?;
                 }
                 let call = call(Arc::clone(peer), head, encoding, counters)?;
                 method(call, Input::new(body, encoding, peer.budget.request_space(), bytes_max))
                     .await
             };
-            let reporter = services.replica().reporter().and_then(|reporter| {
+            let reporter = services.replica.reporter().and_then(|reporter| {
                 let parent = reporter.traces().then(|| timing::parent(head)).flatten();
                 Some((reporter, TimedRequest { method: timed_name?, client: &client, parent }))
             });
             let failure =
                 |served: &Result<_, Error>| Some(served.as_ref().err()?.text().to_owned());
-            let served = pin!(timed(reporter, services.replica().node(), serve, failure));
+            let served = pin!(timed(reporter, &services.node, serve, failure));
             let served = within_callers_time(served, || time_max(header(head, &TIMEOUT))).await;
             let served = served.unwrap_or_else(|| {
                 Err(Error::new(Code::DeadlineExceeded, "context deadline exceeded"))
@@ -126,7 +126,7 @@ fn call(
 ) -> Result<Call, Error> {
     let share = peer.calls.take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
     let requires_leader = REQUIRES_LEADER.iter().any(|name| header(head, name) == b"true");
-    if requires_leader && !peer.port.services.readiness().has_leader() {
+    if requires_leader && !peer.port.services.readiness.has_leader() {
         return Err(Error::NO_LEADER);
     }
     let token = TOKENS.each_ref().map(|name| header(head, name));

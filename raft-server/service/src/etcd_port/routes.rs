@@ -20,12 +20,12 @@ pub(super) type Method = fn(Call, Input) -> BoxFuture<'static, Result<Response, 
 
 /// A method with one request and one response.
 macro_rules! unary {
-    ($part:ident.$method:ident $(, $convert:expr)? $(; $convert_error:expr)?) => {
+    ($($method:ident).+ $(, $convert:expr)? $(; $convert_error:expr)?) => {
         |call, mut input| {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
                 $(let request = $convert(request);)?
-                let response = call.services().$part().$method(call.caller(), request).await;
+                let response = call.services().$($method).+(call.caller(), request).await;
                 $(let response = response.map_err($convert_error);)?
                 call.respond(&response?)
             })
@@ -35,11 +35,11 @@ macro_rules! unary {
 
 /// The same for one that waits for other clients.
 macro_rules! waiting {
-    ($part:ident.$method:ident $(, $convert_error:expr)?) => {
+    ($($method:ident).+ $(, $convert_error:expr)?) => {
         |call, mut input| {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
-                let response = call.services().$part().$method(call.caller(), request);
+                let response = call.services().$($method).+(call.caller(), request);
                 let response = call.unless_interrupted(response).await;
                 $(let response = response.map_err($convert_error);)?
                 call.respond(&response?)
@@ -82,11 +82,11 @@ routes! {
     "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive" | "kv/lease/timetolive" => unary!(leases.lease_time_to_live);
     "/etcdserverpb.Lease/LeaseLeases", "lease/leases" | "kv/lease/leases" => unary!(leases.lease_leases);
 
-    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add" => unary!(members.member_add);
-    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove" => unary!(members.member_remove);
-    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update" => unary!(members.member_update);
-    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote" => unary!(members.member_promote);
-    "/etcdserverpb.Cluster/MemberList", "cluster/member/list" => unary!(members.member_list);
+    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add" => unary!(shared.members.member_add);
+    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove" => unary!(shared.members.member_remove);
+    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update" => unary!(shared.members.member_update);
+    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote" => unary!(shared.members.member_promote);
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list" => unary!(shared.members.member_list);
 
     "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm" => unary!(maintenance.alarm);
     "/etcdserverpb.Maintenance/Status", "maintenance/status" => unary!(maintenance.full_status);
@@ -145,22 +145,22 @@ async fn range_stream(call: Call, mut input: Input) -> Result<Response, Error> {
 async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
     let bytes = call.encoded_request(&mut input).await?;
     if call.encoding == Encoding::Grpc {
-        check_nesting(&bytes, call.services().replica().options().txn_operations_max)?;
+        check_nesting(&bytes, call.services().replica.options().txn_operations_max)?;
     }
     let request: TxnRequest = call.encoding.decode(bytes)?;
-    call.respond(&call.services().keys().txn(call.caller(), request).await?)
+    call.respond(&call.services().keys.txn(call.caller(), request).await?)
 }
 
 async fn watch(call: Call, input: Input) -> Result<Response, Error> {
     let responses =
-        call.services().watches().watch_shared(call.caller().clone(), call.requests(input));
+        call.services().watches.watch_shared(call.caller().clone(), call.requests(input));
     Ok(call.respond_all(responses))
 }
 
 async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
     let mut responses = call
         .services()
-        .leases()
+        .leases
         .lease_keep_alive(call.caller().clone(), call.requests(input))
         .boxed();
     // With the status 200, Patroni takes an error for the end of its lease.
@@ -173,7 +173,7 @@ async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
 
 async fn observe(call: Call, mut input: Input) -> Result<Response, Error> {
     let responses =
-        call.services().locks().observe(call.caller().clone(), call.request(&mut input).await?);
+        call.services().locks.observe(call.caller().clone(), call.request(&mut input).await?);
     Ok(call.respond_singly(responses.map_err(without_code)))
 }
 
@@ -188,7 +188,7 @@ fn without_code(error: Error) -> Error {
 
 async fn snapshot(call: Call, mut input: Input) -> Result<Response, Error> {
     let request = call.request(&mut input).await?;
-    let parts = call.services().backups().full_snapshot(call.caller(), request).await?;
+    let parts = call.services().shared.backups.full_snapshot(call.caller(), request).await?;
     Ok(call.respond_all(parts))
 }
 

@@ -12,7 +12,7 @@ use raft_transport_quic::tls::PeerIdentity;
 use super::disk_reads::DiskReads;
 use super::response_size::response_bytes;
 use super::timing;
-use crate::service::Services;
+use crate::service::Parts;
 
 /// A client, and the parts of the port that serve its reads.
 pub(super) struct Client<'a> {
@@ -20,7 +20,7 @@ pub(super) struct Client<'a> {
     /// What its certificate permits.
     pub(super) grants: &'a Grants,
     pub(super) budget: &'a ConnectionBudget,
-    pub(super) services: &'a Services,
+    pub(super) services: &'a Parts,
     pub(super) limits: &'a Limits,
     pub(super) admin: &'a Administration,
     pub(super) disk_reads: &'a DiskReads,
@@ -35,11 +35,8 @@ impl<'a> Client<'a> {
     ) -> ChargedResponse {
         let client = || format!("certificate {}", self.grants.certificate().unwrap_or_default());
         let request = |method| TimedRequest { method, client: &client, parent: None };
-        let reporter = self.services.replica().reporter().zip(method.map(request));
-        timed(reporter, self.services.replica().node(), serve, |(response, _)| {
-            timing::failure(response)
-        })
-        .await
+        let reporter = self.services.replica.reporter().zip(method.map(request));
+        timed(reporter, &self.services.node, serve, |(response, _)| timing::failure(response)).await
     }
 }
 

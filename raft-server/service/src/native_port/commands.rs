@@ -6,6 +6,7 @@
 //! the node. The leader proposes such a command as it is: it learns the outcome unless it loses its
 //! leadership, and a session for each write would cost throughput.
 
+use std::sync::Arc;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use raft_server_store::etcd_types::store::Account;
 use raft_server_store::etcd_types::{Error, store};
 use tokio::sync::Semaphore;
 
-use crate::service::{NoOutput, Proposal, Retry, Services};
+use crate::service::{NoOutput, Parts, Proposal, Retry};
 
 /// How long a command whose outcome is unknown is proposed again. A client that has or opens a session can
 /// do that itself, also at another node: this one may be a learner that is cut off, and still names the leader.
@@ -40,7 +41,7 @@ const SESSION_BYTES_MAX: usize = 21;
 /// Proposes the commands of all clients of a node.
 #[derive(Debug)]
 pub(super) struct Commands {
-    services: Services,
+    services: Arc<Parts>,
     /// Whether commands are proposed again until their outcome is known.
     retries: bool,
     own_sessions: Semaphore,
@@ -58,7 +59,7 @@ pub(super) enum CommandError {
 }
 
 impl Commands {
-    pub(super) fn new(services: Services, retries: bool) -> Self {
+    pub(super) fn new(services: Arc<Parts>, retries: bool) -> Self {
         Self {
             services,
             retries,
@@ -76,7 +77,7 @@ impl Commands {
         encoded: Bytes,
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
-        let leads = self.services.replica().node().leadership().role == RoleKind::Leader;
+        let leads = self.services.node.leadership().role == RoleKind::Leader;
         let retry = match command {
             _ if !self.retries || (leads && command.session.is_none()) => Retry::Never,
             Command { session: Some(_), .. } => Retry::InSession(CLIENT_SESSION_TIME_MAX),
@@ -93,12 +94,12 @@ impl Commands {
     }
 
     async fn output(&self, proposal: &Proposal, retry: Retry) -> Result<Output, CommandError> {
-        let proposed = self.services.proposer().propose_with(proposal, retry).await;
+        let proposed = self.services.proposer.propose_with(proposal, retry).await;
         let proposed = proposed.map_err(CommandError::NoOutput)?;
         let output = decode(&proposed.output)?;
         if proposed.is_repeated && ends_session(&output) {
             // Whether the session applied an earlier attempt before it ended is not known.
-            return Err(CommandError::NoOutput(self.services.proposer().unknown_outcome()));
+            return Err(CommandError::NoOutput(self.services.proposer.unknown_outcome()));
         }
         Ok(output)
     }
@@ -113,7 +114,7 @@ impl Commands {
         let _large_place = if bytes >= LARGE_BYTES {
             let retry = Retry::InSession(OWN_SESSION_TIME_MAX);
             let place =
-                self.services.proposer().wait_in_turn(retry, self.large_sessions.acquire()).await;
+                self.services.proposer.wait_in_turn(retry, self.large_sessions.acquire()).await;
             Some(place.map_err(CommandError::NoOutput)?)
         } else {
             None

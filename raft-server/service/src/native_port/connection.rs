@@ -18,8 +18,8 @@ impl Application for KeyValues {
         Box::pin(async move {
             let grants = service.access.grants(accepted.identity);
             let caller = Caller::new(grants.clone(), accepted.address.ip(), true);
-            services.auth().log_if_unknown(&caller);
-            let budget = services.replica().message_budgets().connection(&caller.identity(None));
+            services.auth.log_if_unknown(&caller);
+            let budget = services.replica.message_budgets().connection(&caller.identity(None));
             let calls = Calls { services, limits: &service.limits, caller, watches: 0.into() };
             let client = service.client(accepted.identity, &grants, &budget);
             let requests = in_flight::requests(service, &client);

@@ -40,7 +40,7 @@ impl ClientApi {
     ) -> Result<Self, ClientApiError> {
         let (membership, own) = (node.membership(), config.node);
         let (services, service_tasks) = Services::start(services_config(&config), node, reader);
-        let service = Arc::new(Service::new(&config, services));
+        let service = Arc::new(Service::new(&config, services.parts));
         let port =
             Port::start(Arc::clone(&service.admin), Arc::new(KeyValues(Arc::clone(&service))))?;
         tokio::spawn(follow_rank(membership, own, Arc::downgrade(&service)));
@@ -62,7 +62,7 @@ impl ClientApi {
     /// The services of this node, for further ports. They end with this port.
     #[must_use]
     pub fn services(&self) -> Services {
-        self.service.services().clone()
+        Services { parts: Arc::clone(self.service.services()) }
     }
 
     /// A monitor of the port's counters.
@@ -70,7 +70,7 @@ impl ClientApi {
     pub fn monitor(&self) -> ClientApiMonitor {
         let disk_reads = Arc::clone(self.service.disk_reads().count());
         ClientApiMonitor::new(
-            Arc::clone(self.services().replica().message_budgets().usage()),
+            Arc::clone(self.service.services().replica.message_budgets().usage()),
             disk_reads,
         )
     }

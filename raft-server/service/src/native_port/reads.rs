@@ -62,21 +62,20 @@ impl<'a> ReadGroup<'a> {
         barrier: &PassedBarrier,
     ) -> impl Iterator<Item = (WaitingRead, Option<ChargedResponse>)> + use<'a> {
         let (client, services) = (self.client, self.client.services);
-        let is_reported =
-            services.replica().reporter().is_some_and(|it| it.may_report(self.arrived));
+        let is_reported = services.replica.reporter().is_some_and(|it| it.may_report(self.arrived));
         let mut staleness = barrier.outcome.as_ref().ok().copied().filter(|_| !is_reported);
         // The node may have applied a revocation meanwhile.
-        let user = services.auth().user_of_certificate(client.grants);
+        let user = services.auth.user_of_certificate(client.grants);
         let mut respond = move |request: &RangeRequest| {
             let staleness_ms = staleness?.map(whole_millis);
             user.as_ref().map_or(client.grants, |(grants, _)| grants).permit_range(request).ok()?;
-            let result = client.services.replica().reader().range_in_memory(request).ok()??;
+            let result = client.services.reader.range_in_memory(request).ok()??;
             let Some(response) = client.charged(result, staleness_ms) else {
                 // Further values would be copied in vain, and nothing else runs on this thread meanwhile.
                 staleness = None;
                 return None;
             };
-            services.replica().count_read();
+            services.replica.count_read();
             Some(response)
         };
         std::mem::take(&mut self.reads).into_iter().map(move |read| {
@@ -103,7 +102,7 @@ impl Drop for ReadGroup<'_> {
 impl<'a> Client<'a> {
     /// Whether the limits and the rights permit a read. Otherwise it is refused without a barrier.
     pub(super) fn may_read(&self, request: &RangeRequest) -> bool {
-        let user = self.services.auth().user_of_certificate(self.grants);
+        let user = self.services.auth.user_of_certificate(self.grants);
         let grants = user.as_ref().map_or(self.grants, |(grants, _)| grants);
         self.limits.check_range(request).is_ok() && grants.permit_range(request).is_ok()
     }
@@ -137,7 +136,7 @@ impl<'a> Client<'a> {
         }
         // This thread also drives Raft, so it reads from memory only. That is faster than waking
         // another thread.
-        match self.services.replica().reader().range_in_memory(request) {
+        match self.services.reader.range_in_memory(request) {
             Ok(Some(result)) => {
                 if let Some(response) = self.charged(result, staleness_ms) {
                     return response;
@@ -152,7 +151,7 @@ impl<'a> Client<'a> {
 
     /// The node may have applied a revocation while a read has waited.
     fn denial(&self, request: &RangeRequest) -> Option<ResponseBody> {
-        let (grants, _) = self.services.auth().user_of_certificate(self.grants)?;
+        let (grants, _) = self.services.auth.user_of_certificate(self.grants)?;
         grants.permit_range(request).err().map(|denied| invalid(&denied))
     }
 

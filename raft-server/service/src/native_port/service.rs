@@ -25,7 +25,7 @@ use super::reads::PassedBarrier;
 use super::response_size::output_bytes_max;
 use super::status::status;
 use super::{admission, timing};
-use crate::service::{Candidate, Compaction, NoOutput, Refused, Retry, Services};
+use crate::service::{Candidate, Compaction, NoOutput, Parts, Refused, Retry};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
@@ -38,29 +38,28 @@ pub(super) struct Service {
     reader: KvReader,
     disk_reads: DiskReads,
 
-    services: Services,
+    services: Arc<Parts>,
 }
 
 impl Service {
-    pub(super) fn new(config: &ClientApiConfig, services: Services) -> Self {
-        let (node, reader) =
-            (services.replica().node().clone(), services.replica().reader().clone());
-        let saves = services.backups().saves().clone();
+    pub(super) fn new(config: &ClientApiConfig, services: Arc<Parts>) -> Self {
+        let (node, reader) = (services.node.clone(), services.reader.clone());
+        let saves = services.shared.backups.saves().clone();
         Self {
             admin: Arc::new(Administration::new(config.clone().into_port(), node.clone(), saves)),
             access: config.access.clone(),
             limits: config.limits,
 
-            commands: Commands::new(services.clone(), config.retries_commands),
+            commands: Commands::new(Arc::clone(&services), config.retries_commands),
             node,
-            disk_reads: DiskReads::new(services.replica().read_threads().clone()),
+            disk_reads: DiskReads::new(services.threads.clone()),
             reader,
 
             services,
         }
     }
 
-    pub(super) const fn services(&self) -> &Services {
+    pub(super) const fn services(&self) -> &Arc<Parts> {
         &self.services
     }
 
@@ -103,7 +102,7 @@ impl Service {
         barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse {
         if !is_about_the_node(body)
-            && let Err(error) = self.services.corruption().check_state().await
+            && let Err(error) = self.services.shared.corruption.check_state().await
         {
             return (ResponseBody::Refused(admission::unavailable(&error)), None);
         }
@@ -118,7 +117,7 @@ impl Service {
             RequestBody::Range { request, consistency } => {
                 let served = client.range(request, *consistency, barrier).await;
                 if matches!(served.0, ResponseBody::Range { .. }) {
-                    self.services.replica().count_read();
+                    self.services.replica.count_read();
                 }
                 served
             }
@@ -154,10 +153,10 @@ impl Service {
     /// Checks readiness and rights for a request that is no command.
     async fn permit(&self, client: &Client<'_>, body: &RequestBody) -> Result<(), ResponseBody> {
         if !is_about_the_node(body) {
-            let replayed = self.services.readiness().until_replayed().await;
+            let replayed = self.services.readiness.until_replayed().await;
             replayed.map_err(|error| ResponseBody::Refused(admission::unavailable(&error)))?;
         }
-        let user = self.services.auth().user_of_certificate(client.grants);
+        let user = self.services.auth.user_of_certificate(client.grants);
         let grants = user.as_ref().map_or(client.grants, |(grants, _)| grants);
         grants.permit(body).map_err(|denied| invalid(&denied))
     }
@@ -171,7 +170,7 @@ impl Service {
         let (&Client { grants, budget, .. }, output_bytes_max) =
             (client, output_bytes_max(command, &self.limits));
         let candidate = Candidate::Native { grants, budget, command, output_bytes_max };
-        let mut passed = match self.services.gate().pass_gate(candidate).await {
+        let mut passed = match self.services.gate.pass_gate(candidate).await {
             Ok(passed) => passed,
             Err(refused) => return (Box::pin(self.refuse(command, refused)).await, None),
         };
@@ -260,17 +259,17 @@ impl Service {
         let of_store = store_settings(&self.disk_reads.session_limits().await?).into_iter();
         let mut report = settings_report(&self.node).await;
         report.settings.extend(
-            of_store.chain(self.services.compaction().retention_settings()).map(Into::into),
+            of_store.chain(self.services.shared.compaction.retention_settings()).map(Into::into),
         );
         Ok(ResponseBody::Settings(report))
     }
 
     async fn retain(&self, retention: Option<Retention>) -> ResponseBody {
-        if let Some(reason) = self.services.compaction().obstacle_to_retention().await {
+        if let Some(reason) = self.services.shared.compaction.obstacle_to_retention().await {
             return invalid(&reason);
         }
         let proposal = Compaction::retention_proposal(retention);
-        match self.services.proposer().propose_with(&proposal, Retry::Never).await {
+        match self.services.proposer.propose_with(&proposal, Retry::Never).await {
             Ok(_) => {
                 let version = self.node.status().await.raft.membership_version;
                 ResponseBody::MembershipChanged { version }

@@ -1,7 +1,6 @@
 //! The service Auth.
 
 use std::fmt::Write;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_server_store::access::{LOCKED, ROOT, Users};
@@ -18,16 +17,10 @@ use raft_server_store::etcd_types::{Code, Error};
 use ring::rand::{SystemRandom, generate};
 use tokio::time::Instant;
 
-use super::auth::Auth;
 use super::auth::caller::{Caller, digest_of, unix_seconds};
 use super::auth::passwords::provided_hash;
 use super::base::Base;
-use super::freshness::Freshness;
-use super::gate::Gate;
-use super::proposer::Proposer;
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::upgrade::Upgrade;
+use super::layers::built_on;
 
 const PURPOSE: &str = "read or change users and roles";
 /// Clients compare this text.
@@ -35,28 +28,11 @@ const NO_PASSWORD: &str = "auth: authentication failed, password was given for n
 
 /// Logs users in, and reads and changes users and roles.
 pub(crate) struct Accounts {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    auth: Arc<Auth>,
-    proposer: Arc<Proposer>,
-    upgrade: Arc<Upgrade>,
-    freshness: Arc<Freshness>,
-    gate: Arc<Gate>,
+    pub(super) base: Base,
 }
+built_on!(Accounts.base: Base);
 
 impl Accounts {
-    pub(super) fn new(base: &Base) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            readiness: Arc::clone(&base.readiness),
-            auth: Arc::clone(&base.auth),
-            proposer: Arc::clone(&base.proposer),
-            upgrade: Arc::clone(&base.upgrade),
-            freshness: Arc::clone(&base.freshness),
-            gate: Arc::clone(&base.gate),
-        }
-    }
-
     pub(crate) async fn authenticate(
         &self,
         caller: &Caller,
@@ -77,7 +53,7 @@ impl Accounts {
         let began = Instant::now();
         self.freshness.prepare_read(false).await?;
         self.readiness.note_up_to_date(began);
-        let (account, hash, revision) = self.replica.reader.tables(|tables| {
+        let (account, hash, revision) = self.reader.tables(|tables| {
             let users = Some(&tables.users)
                 .filter(|users| users.is_enabled)
                 .ok_or(Error::AUTH_NOT_ENABLED)?;
@@ -92,7 +68,7 @@ impl Accounts {
             return Err(Error::AUTH_FAILED);
         }
         if let Some((tokens, account)) =
-            self.replica.config.options.signed_tokens.as_ref().zip(account.as_ref())
+            self.config.options.signed_tokens.as_ref().zip(account.as_ref())
         {
             // If the password has changed meanwhile, the token has the generation of the old one.
             let token = tokens.issue((&account.user, account.generation), revision, unix_seconds());
@@ -156,10 +132,8 @@ impl Accounts {
         if let Some(refusal) = self.auth.authorize(caller).err().filter(|it| !has_no_user(it)) {
             return Err(refusal);
         }
-        let (enabled, auth_revision) = self
-            .replica
-            .reader
-            .tables(|tables| (tables.users.is_enabled, tables.users.revision + 1));
+        let (enabled, auth_revision) =
+            self.reader.tables(|tables| (tables.users.is_enabled, tables.users.revision + 1));
         Ok(AuthStatusResponse { header: self.replica.header(), enabled, auth_revision })
     }
 
@@ -221,7 +195,7 @@ impl Accounts {
     ) -> Result<T, Error> {
         self.freshness.prepare_read(false).await?;
         let authorized = self.auth.authorize(caller)?;
-        self.replica.reader.tables(|tables| {
+        self.reader.tables(|tables| {
             let user = authorized.account.and_then(|account| tables.users.users.get(&account.user));
             if !user.is_some_and(concerns) {
                 authorized.grants.permit_administration(PURPOSE)?;
@@ -243,7 +217,7 @@ impl Accounts {
             false => self.hash(caller, set.password.clone(), &set.hashed_password).await?,
         };
         self.freshness.prepare_read(false).await?;
-        self.replica.reader.tables(|tables| {
+        self.reader.tables(|tables| {
             let user = tables.users.users.get(&set.name).ok_or(Error::USER_NOT_FOUND)?;
             Ok(if user.password_hash.is_empty() { String::new() } else { hash })
         })

@@ -1,7 +1,5 @@
 //! The service Follow, through which `raft-server import` keeps a cluster in step with its source.
 
-use std::sync::Arc;
-
 use prost::Message;
 use raft_server_store::Version4;
 use raft_server_store::etcd_types::etcd::{HeaderResponse, LeaseGrantRequest};
@@ -9,14 +7,11 @@ use raft_server_store::etcd_types::follow::{Command, Part, State, StateRequest};
 use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::{Error, PART_BYTES_MAX};
 
-use super::auth::Auth;
 use super::auth::caller::Caller;
 use super::base::Base;
-use super::freshness::Freshness;
-use super::proposer::{Proposal, Proposer, Retry};
-use super::replica::Replica;
+use super::layers::built_on;
+use super::proposer::{Proposal, Retry};
 use super::room::Room;
-use super::upgrade::Upgrade;
 
 const PURPOSE: &str = "follow another cluster";
 /// The length of a lease in a list.
@@ -24,24 +19,11 @@ const LISTED_LEASE_BYTES: usize = 24;
 
 /// Applies the changes of the source of a live migration.
 pub(crate) struct Following {
-    replica: Arc<Replica>,
-    auth: Arc<Auth>,
-    proposer: Arc<Proposer>,
-    upgrade: Arc<Upgrade>,
-    freshness: Arc<Freshness>,
+    pub(super) base: Base,
 }
+built_on!(Following.base: Base);
 
 impl Following {
-    pub(super) fn new(base: &Base) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            auth: Arc::clone(&base.auth),
-            proposer: Arc::clone(&base.proposer),
-            upgrade: Arc::clone(&base.upgrade),
-            freshness: Arc::clone(&base.freshness),
-        }
-    }
-
     /// How far the cluster has followed.
     pub(crate) async fn follow_state(
         &self,
@@ -52,9 +34,9 @@ impl Following {
         self.auth.permit_administration(caller, PURPOSE).await?;
         let mut room = Room::of(caller);
         if request.lists_leases {
-            room.wait(self.replica.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await;
+            room.wait(self.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await;
         }
-        let state = self.replica.reader.tables(|tables| {
+        let state = self.reader.tables(|tables| {
             let following = tables.following.unwrap_or_default();
             let leases = tables.leases.granted_from(0).take_while(|_| request.lists_leases);
             State {
@@ -65,7 +47,7 @@ impl Following {
                 leases: leases.map(|it| LeaseGrantRequest { id: it.id, ttl: it.ttl }).collect(),
             }
         });
-        Ok(State { revision: self.replica.reader.revision().field(), ..state })
+        Ok(State { revision: self.reader.revision().field(), ..state })
     }
 
     /// Applies a part of a step.

@@ -23,18 +23,14 @@ use raft_server_store::etcd_types::{Error, check_key, check_put, check_range, ch
 use raft_server_store::{CallError, CommandReads, RangeRest, Work};
 use tokio::time::{sleep, timeout};
 
-use super::auth::Auth;
 use super::auth::caller::{Authorized, Caller};
 use super::base::Base;
-use super::freshness::Freshness;
-use super::gate::Gate;
 use super::gate::candidate::Candidate;
-use super::proposer::Proposer;
+use super::layers::built_on;
 use super::proposer::operations::other_outcome;
 use super::read_threads::{ReadKind, Turn};
-use super::replica::{Replica, ended};
+use super::replica::ended;
 use super::room::Room;
-use super::versions::Versions;
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
 pub(super) const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
@@ -42,13 +38,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Reads and writes keys.
 pub(crate) struct Keys {
-    replica: Arc<Replica>,
-    versions: Arc<Versions>,
-    auth: Arc<Auth>,
-    proposer: Arc<Proposer>,
-    freshness: Arc<Freshness>,
-    gate: Arc<Gate>,
+    pub(super) base: Base,
 }
+built_on!(Keys.base: Base);
 
 /// The keys of a range that its response does not contain yet. Their revision is not removed while this exists.
 pub struct RangeParts {
@@ -64,17 +56,6 @@ pub struct RangeParts {
 }
 
 impl Keys {
-    pub(super) fn new(base: &Base) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            versions: Arc::clone(&base.versions),
-            auth: Arc::clone(&base.auth),
-            proposer: Arc::clone(&base.proposer),
-            freshness: Arc::clone(&base.freshness),
-            gate: Arc::clone(&base.gate),
-        }
-    }
-
     pub(crate) async fn range(
         self: &Arc<Self>,
         caller: &Caller,
@@ -87,8 +68,7 @@ impl Keys {
         let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
         let authorized = self.auth.permit(caller, may_read).await?;
         let mut room = Room::in_class(caller, caller.range_class());
-        let in_memory =
-            self.replica.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
+        let in_memory = self.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
         let (mut response, rest) = match in_memory.filter(|it| room.keep(it.encoded_len())) {
             Some(response) => (response, None),
             None => {
@@ -223,9 +203,7 @@ impl Keys {
     ) -> Result<HeaderResponse, Error> {
         let output = self.gate.execute(caller, Op::Compact(request)).await?;
         let swept = async {
-            while request.physical
-                && self.replica.reader.swept_revision().field() < request.revision
-            {
+            while request.physical && self.reader.swept_revision().field() < request.revision {
                 sleep(SWEEP_INTERVAL).await;
             }
         };
@@ -239,7 +217,7 @@ impl Keys {
         request: &RangeRequest,
         room: &mut Room,
     ) -> Result<(RangeResponse, Option<RangeRest>), Error> {
-        let threads = &self.replica.threads;
+        let threads = &self.threads;
         let first = if request.range_end.is_empty() { Turn::Key } else { Turn::First };
         let first_turn = || {
             let request = request.clone();
@@ -300,7 +278,6 @@ impl RangeParts {
             rest.set_short_parts(self.room.is_scarce());
             let read = self
                 .keys
-                .replica
                 .threads
                 .turn(Turn::First, move |_, work| rest.next_part(work).map(|kvs| (kvs, rest)));
             let (kvs, rest) = ended(read.await)?;

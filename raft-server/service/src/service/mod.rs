@@ -6,12 +6,14 @@
 //!
 //! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
 //!
-//! Each part is a type with its own state, and holds the parts that it calls. So no calls form a cycle.
+//! Each part is a type with its own state, and holds only parts that were built before it. So no calls form a cycle.
+//! Most parts hold a whole layer, which includes the layers below, and read its fields as their own: `self.auth`.
 //!
 //! | layer | parts |
 //! | --- | --- |
-//! | the node and its store | `replica`, `peers`, `readiness`, `versions` |
-//! | the path of every call | `auth`, `proposer`, `upgrade`, `freshness`, `gate` |
+//! | `Local`: the node and its store | `replica`, `peers`, `readiness`, `versions`, `auth` |
+//! | `WritePath`: the path to the log | `proposer`, `upgrade` |
+//! | `Base`: the path of every call | `freshness`, `gate` |
 //! | the state of the cluster | `members`, `corruption`, `compaction`, `health` |
 //! | the calls of clients | `keys`, `leases`, `watches`, `locks`, `accounts`, `backups`, `maintenance`, `following` |
 
@@ -27,7 +29,9 @@ mod gate;
 mod handle;
 mod health;
 mod keys;
+mod layers;
 mod leases;
+mod local;
 mod locks;
 mod maintenance;
 mod members;
@@ -47,6 +51,7 @@ mod upgrade;
 mod versions;
 mod watches;
 mod when_woken;
+mod write_path;
 
 pub use auth::caller::Caller;
 pub(crate) use backups::copies::recording_parts;
@@ -59,6 +64,7 @@ pub use handle::Services;
 pub use keys::RangeParts;
 pub use monitor::{ServicesMonitor, ServicesStatus};
 pub(crate) use options::ServicesConfig;
+pub(crate) use parts::Parts;
 pub(crate) use proposer::{NoOutput, Proposal, Retry};
 pub use raft_server_store::etcd_types::ETCD_VERSION;
 pub(crate) use read_threads::{ReadKind, ReadThreads, Turn};

@@ -155,12 +155,7 @@ impl ServicesMonitor {
             leases_expired: read(&counters.leases_expired),
             requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
             methods: counters.methods.get().into_iter().flatten().map(|it| it.status()).collect(),
-            slow_requests: replica
-                .config
-                .options
-                .reporter
-                .as_ref()
-                .map_or(0, |it| it.slow_requests()),
+            slow_requests: replica.reporter().map_or(0, |it| it.slow_requests()),
         })
     }
 }

@@ -87,16 +87,16 @@ impl Services {
         let ((batches, queued), _entered) = (ProposalBatches::new(), runtime.enter());
         let (services, mut tasks) =
             Self::with_barriers(Parts::for_other_runtime(&self.parts.shared, batches));
-        let node = self.replica().node.clone();
+        let node = self.parts.node.clone();
         let propose =
             async move { queued.serve(|commands| node.propose_entries(commands, None)).await };
-        tasks.spawn(&self.replica().node, propose);
+        tasks.spawn(&self.parts.node, propose);
         (services, tasks)
     }
 
     fn with_barriers(parts: Parts) -> (Self, ServiceTasks) {
         let mut tasks = ServiceTasks(JoinSet::new());
-        tasks.spawn(&parts.base.replica.node, Arc::clone(&parts.base.freshness).serve_barriers());
+        tasks.spawn(&parts.node, Arc::clone(&parts.freshness).serve_barriers());
         (Self { parts: Arc::new(parts) }, tasks)
     }
 
@@ -104,8 +104,8 @@ impl Services {
         let (places, mut served): (Arc<Budget>, _) = (Budget::new(PEER_CALLS_MAX), JoinSet::new());
         while let Some((from, payload)) = messages.recv().await {
             while served.try_join_next().is_some() {}
-            let Some((id, call)) = self.peers().on_message(from, payload) else { continue };
-            let is_member = self.replica().node.membership().borrow().membership.contains(from);
+            let Some((id, call)) = self.parts.peers.on_message(from, payload) else { continue };
+            let is_member = self.parts.node.membership().borrow().membership.contains(from);
             let (services, place) = (self.clone(), places.take(1));
             served.spawn(async move {
                 let reply = match (call, &place) {
@@ -114,14 +114,15 @@ impl Services {
                     (call, Some(_)) if is_member => services.serve_as_leader(call).await,
                     (_, Some(_)) => Err(Error::NO_LEADER),
                 };
-                services.peers().reply(from, id, reply);
+                services.parts.peers.reply(from, id, reply);
             });
         }
     }
 
     /// Serves a call of another member.
     async fn serve_as_leader(&self, call: Call) -> Result<Reply, Error> {
-        let SharedParts { timer, proposer, peers, .. } = &*self.parts.shared;
+        let shared = &*self.parts.shared;
+        let (timer, proposer, peers) = (&shared.timer, &shared.proposer, &shared.peers);
         match call {
             Call::Version(_) => Ok(Reply::Version(Version4::VERSION.into())),
             Call::Renew(leases) => {

@@ -10,10 +10,9 @@ use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::{Error, VERSION};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::layers::built_on;
+use super::local::Local;
 use super::proposer::Proposer;
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::versions::Versions;
 
 /// The pause between two checks of the members, and for how long a call repeats the check.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -21,32 +20,16 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Prepares the store for etcd's API, watches and leases.
 pub(crate) struct Upgrade {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    versions: Arc<Versions>,
-    proposer: Arc<Proposer>,
+    pub(super) local: Local,
+    pub(super) proposer: Arc<Proposer>,
 }
+built_on!(Upgrade.local: Local);
 
 impl Upgrade {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        versions: &Arc<Versions>,
-        proposer: &Arc<Proposer>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            versions: Arc::clone(versions),
-            proposer: Arc::clone(proposer),
-        }
-    }
-
     /// Waits until the store of this node is upgraded, and at revision 1 or later.
     pub(crate) async fn prepare_store(&self) -> Result<(), Error> {
         self.readiness.until_replayed().await?;
-        let is_prepared =
-            || self.replica.reader.is_upgraded() && self.replica.reader.revision() > Revision::ZERO;
+        let is_prepared = || self.reader.is_upgraded() && self.reader.revision() > Revision::ZERO;
         if is_prepared() {
             return Ok(());
         }
@@ -75,10 +58,10 @@ impl Upgrade {
     /// Checks that the store is upgraded, or that every member would apply a command of version 3. One of an
     /// earlier release stops at it.
     pub(super) async fn check_members(&self) -> Result<(), Error> {
-        let membership = self.replica.node.membership();
-        while !self.replica.reader.is_upgraded() {
+        let membership = self.node.membership();
+        while !self.reader.is_upgraded() {
             self.readiness.read_barrier().await?;
-            if self.replica.reader.is_upgraded() {
+            if self.reader.is_upgraded() {
                 break;
             }
             let checked = membership.borrow().clone();

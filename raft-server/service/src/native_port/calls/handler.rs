@@ -13,10 +13,10 @@ use tokio::time::Instant;
 use super::replies::{failure, invalid};
 use super::{leases, watch};
 use crate::native_port::timing;
-use crate::service::{Caller, Services};
+use crate::service::{Caller, Parts};
 
 pub(crate) struct Calls<'a> {
-    pub(crate) services: &'a Services,
+    pub(crate) services: &'a Parts,
     pub(crate) limits: &'a Limits,
     pub(crate) caller: Caller,
     pub(crate) watches: AtomicUsize,
@@ -25,7 +25,7 @@ pub(crate) struct Calls<'a> {
 impl CallHandler for Calls<'_> {
     fn permit(&self, action: &'static str) -> Result<String, Reply> {
         let grants = self.caller.grants();
-        let of_user = self.services.auth().user_of_certificate(grants);
+        let of_user = self.services.auth.user_of_certificate(grants);
         let grants = of_user.as_ref().map_or(grants, |(grants, _)| grants);
         grants.permit_administration(action).map_err(|denied| invalid(&denied))?;
         Ok(self.caller.identity(None))
@@ -34,9 +34,9 @@ impl CallHandler for Calls<'_> {
     /// The leader checks no rights, and this node may lag.
     async fn permit_now(&self, action: &'static str) -> Result<Duration, Reply> {
         let (services, failed) = (self.services, |error| failure(&error, false));
-        services.readiness().read_barrier().await.map_err(failed)?;
-        services.auth().permit_administration(&self.caller, action).await.map_err(failed)?;
-        Ok(services.replica().deadline() - Instant::now())
+        services.readiness.read_barrier().await.map_err(failed)?;
+        services.auth.permit_administration(&self.caller, action).await.map_err(failed)?;
+        Ok(services.replica.deadline() - Instant::now())
     }
 
     async fn serve(
@@ -57,11 +57,11 @@ impl CallHandler for Calls<'_> {
             }
             return watch::serve(services, caller, limits, request, replies).await;
         }
-        let (replica, client) = (services.replica(), || caller.identity(None));
+        let (replica, client) = (&services.replica, || caller.identity(None));
         let request = |method| TimedRequest { method, client: &client, parent: None };
         let reporter = replica.reporter().zip(timing::method_of_call(&call).map(request));
         let serve = || leases::serve(services, caller, limits, call);
-        Ok(Some(timed(reporter, replica.node(), serve, timing::failure_of_call).await))
+        Ok(Some(timed(reporter, &replica.node, serve, timing::failure_of_call).await))
     }
 }
 

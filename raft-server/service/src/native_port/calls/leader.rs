@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use raft_server_store::etcd_types::Error;
 
-use crate::service::Services;
+use crate::service::Parts;
 
 /// Does some work, unless the node has no leader now or before its end, or its store differs.
 pub(super) async fn while_led<T>(
-    services: &Services,
+    services: &Parts,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    services.corruption().check_state().await?;
-    if !services.readiness().has_leader() {
+    services.shared.corruption.check_state().await?;
+    if !services.readiness.has_leader() {
         return Err(Error::NO_LEADER);
     }
     tokio::select! {
         biased;
         done = work => done,
-        () = services.readiness().without_leader(Duration::ZERO) => Err(Error::LEADER_FAILED),
+        () = services.readiness.without_leader(Duration::ZERO) => Err(Error::LEADER_FAILED),
     }
 }

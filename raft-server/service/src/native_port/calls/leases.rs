@@ -13,15 +13,10 @@ use raft_server_store::etcd_types::{Error, store};
 
 use super::leader::while_led;
 use super::replies::{failure, invalid, key_value, revision, revision_in};
-use crate::service::{Caller, Services};
+use crate::service::{Caller, Parts};
 
-pub(super) async fn serve(
-    services: &Services,
-    caller: &Caller,
-    limits: &Limits,
-    call: Call,
-) -> Reply {
-    if let Err(error) = while_led(services, services.upgrade().prepare_store()).await {
+pub(super) async fn serve(services: &Parts, caller: &Caller, limits: &Limits, call: Call) -> Reply {
+    if let Err(error) = while_led(services, services.upgrade.prepare_store()).await {
         return failure(&error, false);
     }
     let (lease, writes) = match call {
@@ -70,15 +65,15 @@ pub(super) async fn serve(
     })
 }
 
-async fn grant(services: &Services, caller: &Caller, seconds: u64) -> Result<Reply, Error> {
+async fn grant(services: &Parts, caller: &Caller, seconds: u64) -> Result<Reply, Error> {
     let ttl = i64::try_from(seconds).map_err(|_| Error::TTL_TOO_LARGE)?;
-    let granted = services.leases().lease_grant(caller, LeaseGrantRequest { ttl, id: 0 }).await?;
+    let granted = services.leases.lease_grant(caller, LeaseGrantRequest { ttl, id: 0 }).await?;
     lease(granted.id, granted.ttl)
 }
 
-async fn renew(services: &Services, caller: &Caller, LeaseId(id): LeaseId) -> Result<Reply, Error> {
+async fn renew(services: &Parts, caller: &Caller, LeaseId(id): LeaseId) -> Result<Reply, Error> {
     let request = stream::iter([Ok(LeaseRequest { id })]);
-    let mut responses = pin!(services.leases().lease_keep_alive(caller.clone(), request));
+    let mut responses = pin!(services.leases.lease_keep_alive(caller.clone(), request));
     match responses.next().await.ok_or(Error::STOPPED)??.ttl {
         0 => Err(Error::LEASE_NOT_FOUND),
         seconds => lease(id, seconds),
@@ -86,41 +81,37 @@ async fn renew(services: &Services, caller: &Caller, LeaseId(id): LeaseId) -> Re
 }
 
 async fn time_left(
-    services: &Services,
+    services: &Parts,
     caller: &Caller,
     LeaseId(id): LeaseId,
 ) -> Result<Reply, Error> {
     let request = LeaseTimeToLiveRequest { id, keys: false };
-    lease(id, services.leases().lease_time_to_live(caller, request).await?.ttl)
+    lease(id, services.leases.lease_time_to_live(caller, request).await?.ttl)
 }
 
-async fn revoke(
-    services: &Services,
-    caller: &Caller,
-    LeaseId(id): LeaseId,
-) -> Result<Reply, Error> {
-    let revoked = services.leases().lease_revoke(caller, LeaseRequest { id }).await?;
+async fn revoke(services: &Parts, caller: &Caller, LeaseId(id): LeaseId) -> Result<Reply, Error> {
+    let revoked = services.leases.lease_revoke(caller, LeaseRequest { id }).await?;
     Ok(Reply::Written { revision: revision_in(revoked.header), prev_kv: None })
 }
 
-async fn list(services: &Services, caller: &Caller) -> Result<Reply, Error> {
-    let leases = services.leases().lease_leases(caller, Empty {}).await?.leases;
+async fn list(services: &Parts, caller: &Caller) -> Result<Reply, Error> {
+    let leases = services.leases.lease_leases(caller, Empty {}).await?.leases;
     Ok(Reply::Leases(leases.iter().map(|lease| LeaseId(lease.id)).collect()))
 }
 
-async fn put_with(services: &Services, caller: &Caller, put: PutRequest) -> Result<Reply, Error> {
-    let written = services.keys().put(caller, put).await?;
+async fn put_with(services: &Parts, caller: &Caller, put: PutRequest) -> Result<Reply, Error> {
+    let written = services.keys.put(caller, put).await?;
     let prev_kv = written.prev_kv.map(key_value);
     Ok(Reply::Written { revision: revision_in(written.header), prev_kv })
 }
 
 async fn put_in(
-    services: &Services,
+    services: &Parts,
     caller: &Caller,
     put: PutRequest,
     session: SessionSerial,
 ) -> Result<Reply, Error> {
-    let Some(output) = services.keys().put_in(session, caller, put.clone()).await? else {
+    let Some(output) = services.keys.put_in(session, caller, put.clone()).await? else {
         return Ok(Reply::NoSession);
     };
     // The serial may be that of another client's command, with keys that this one may not read.

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::leader::while_led;
 use super::replies::{explained, failure, invalid, key_value, revision, revision_in};
-use crate::service::{Caller, Services};
+use crate::service::{Caller, Parts};
 
 /// How often a watch reports its progress. A client that continues at another node begins after it, so that a
 /// compaction does not end a watch of keys that never change.
@@ -26,7 +26,7 @@ const NO_END: Bytes = Bytes::from_static(&[0]);
 
 /// Sends the events of a watch. Returns the reply that ends it; `None` if its stream has ended.
 pub(super) async fn serve(
-    services: &Services,
+    services: &Parts,
     caller: &Caller,
     limits: &Limits,
     mut request: WatchRequest,
@@ -39,15 +39,15 @@ pub(super) async fn serve(
         return Ok(Some(invalid(&"the range is empty: its end must be above its start")));
     }
     // Otherwise a node that lags would take earlier writes for new ones.
-    if let Err(error) = while_led(services, services.freshness().prepare_read(false)).await {
+    if let Err(error) = while_led(services, services.freshness.prepare_read(false)).await {
         return Ok(Some(failure(&error, false)));
     }
     request.from = request.from.map(|from| from.max(Revision(1)));
-    let mut responses = pin!(services.watches().watch_shared(caller.clone(), requests(&request)));
+    let mut responses = pin!(services.watches.watch_shared(caller.clone(), requests(&request)));
     // Longer than an election takes.
     let mut cut_off =
-        pin!(services.readiness().without_leader(2 * services.replica().election_timeout()));
-    let mut differs = pin!(services.corruption().until_state_differs());
+        pin!(services.readiness.without_leader(2 * services.replica.election_timeout()));
+    let mut differs = pin!(services.shared.corruption.until_state_differs());
     loop {
         let response = tokio::select! {
             biased;

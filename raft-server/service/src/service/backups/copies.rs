@@ -26,7 +26,7 @@ impl Backups {
     ) -> Result<SnapshotResponse, Error> {
         self.corruption.check_state().await?;
         let client = |authorized: Authorized| PeerIdentity::Client {
-            cluster: self.replica.config.cluster,
+            cluster: self.config.cluster,
             name: caller.identity(authorized.account.as_ref()),
         };
         match request {
@@ -34,7 +34,7 @@ impl Backups {
                 // A founder that starts late passes through the first states of its cluster, without keys or users.
                 self.readiness.check_access_is_known().await?;
                 let client = client(self.permit_saving(caller).await?);
-                Ok(self.saves.begin(&client, &self.replica.node).await)
+                Ok(self.saves.begin(&client, &self.node).await)
             }
             SnapshotRequest::Read { id, offset } => {
                 let client = client(self.auth.permit(caller, may_save).await?);
@@ -48,7 +48,7 @@ impl Backups {
 
     /// The file of a recording, and its place among those that are being sent.
     pub(crate) async fn recording(&self, moment: RecordedMoment) -> Result<(Bytes, Share), Error> {
-        self.saves.recording(&self.replica.node, moment).await.map_err(|refusal| match refusal {
+        self.saves.recording(&self.node, moment).await.map_err(|refusal| match refusal {
             NoRecording::Off => Error::new(Code::FailedPrecondition, refusal.to_string()),
             NoRecording::Unavailable(reason) => Error::unavailable(&reason),
         })

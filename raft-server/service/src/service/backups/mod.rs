@@ -6,11 +6,9 @@ mod snapshots;
 
 use std::sync::Arc;
 
-use super::auth::Auth;
+use super::base::Base;
 use super::corruption::Corruption;
-use super::freshness::Freshness;
-use super::readiness::Readiness;
-use super::replica::Replica;
+use super::layers::built_on;
 use raft_server_port::admin::Saves;
 use raft_server_port::budgets::Budget;
 
@@ -19,31 +17,20 @@ const SNAPSHOTS_MAX: usize = 2;
 
 /// Sends copies of the state of this member to clients.
 pub(crate) struct Backups {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    auth: Arc<Auth>,
-    freshness: Arc<Freshness>,
+    base: Base,
     corruption: Arc<Corruption>,
     saves: Saves,
     snapshots: Arc<Budget>,
 }
+built_on!(Backups.base: Base);
 
 impl Backups {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        auth: &Arc<Auth>,
-        freshness: &Arc<Freshness>,
-        corruption: &Arc<Corruption>,
-    ) -> Self {
+    pub(super) fn new(base: Base, corruption: &Arc<Corruption>) -> Self {
         Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            auth: Arc::clone(auth),
-            freshness: Arc::clone(freshness),
             corruption: Arc::clone(corruption),
-            saves: Saves::new(replica.config.network.clone()),
+            saves: Saves::new(base.config.network.clone()),
             snapshots: Budget::new(SNAPSHOTS_MAX),
+            base,
         }
     }
 }

@@ -67,7 +67,7 @@ impl Backups {
 
     /// Catches up if that is possible, and checks that a caller may save the state of this member.
     pub(crate) async fn permit_saving(&self, caller: &Caller) -> Result<Authorized, Error> {
-        if self.replica.node.leadership().leader.is_some() {
+        if self.node.leadership().leader.is_some() {
             // A member that cannot catch up may hold the last copy of the data.
             let _ = self.readiness.read_barrier().await;
         }
@@ -77,21 +77,18 @@ impl Backups {
     /// etcd refuses a storage version above its own, and a rollback needs it to start. So only a cluster that is known
     /// to have begun empty names the newest one. A cluster that release 0.1.2 has served records no such origin.
     fn version_of_snapshots(&self) -> &'static str {
-        let origin = Origin::read(&self.replica.node.committed_membership());
+        let origin = Origin::read(&self.node.committed_membership());
         if origin == Some(Origin::EMPTY) { ETCD_CLUSTER_VERSION } else { EARLIEST_VERSION }
     }
 
     async fn write_snapshot(&self, parts: &Parts) -> Result<ExportedFile, Error> {
-        let space = self.replica.config.space.as_ref();
+        let space = self.config.space.as_ref();
         // Just above the reserve, the next flush would stop all writes.
         let reserve_bytes = space.map_or(0, |space| space.report().reserve_bytes.saturating_mul(2));
-        let (reader, waiting) = (self.replica.reader.clone(), Waiting::default());
+        let (reader, waiting) = (self.reader.clone(), Waiting::default());
         let (version, observed) = (self.version_of_snapshots(), waiting.clone());
-        let mut written = pin!(self.replica.threads.block_on(move || reader.export(
-            version,
-            reserve_bytes,
-            &observed
-        )));
+        let mut written =
+            pin!(self.threads.block_on(move || reader.export(version, reserve_bytes, &observed)));
         let written = tokio::select! {
             file = &mut written => file,
             () = parts.closed() => {
@@ -110,7 +107,7 @@ impl Backups {
         parts: &Parts,
     ) -> Result<(), Error> {
         while let Some(mut taken) = file.take() {
-            let read = self.replica.threads.block_on(move || (taken.next_part(), taken));
+            let read = self.threads.block_on(move || (taken.next_part(), taken));
             let (part, taken) = read.await.ok_or(Error::STOPPED)?;
             *file = Some(taken);
             let Some((blob, remaining_bytes)) = part.map_err(|error| failure(&error))? else {

@@ -16,10 +16,9 @@ use raft_server_store::etcd_types::store::{Command, Output};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::schedule::Schedule;
-use super::proposer::{Proposal, Proposer, Retry};
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::versions::Versions;
+use super::layers::built_on;
+use super::proposer::{Proposal, Retry};
+use super::write_path::WritePath;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::auto_compaction";
@@ -32,27 +31,11 @@ const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// Compacts the history as the retention says.
 pub(crate) struct Compaction {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    versions: Arc<Versions>,
-    proposer: Arc<Proposer>,
+    pub(super) write_path: WritePath,
 }
+built_on!(Compaction.write_path: WritePath);
 
 impl Compaction {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        versions: &Arc<Versions>,
-        proposer: &Arc<Proposer>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            versions: Arc::clone(versions),
-            proposer: Arc::clone(proposer),
-        }
-    }
-
     /// Follows the schedule, and compacts while this node leads.
     pub(super) async fn compact_automatically(self: Arc<Self>) {
         let mut schedule = Schedule::new(self.retention(), Instant::now());
@@ -72,7 +55,7 @@ impl Compaction {
                 }
             }
             if schedule.step() > 2 * PAUSE_MAX {
-                self.replica.node.sleep_at_most(PAUSE_MAX).await;
+                self.node.sleep_at_most(PAUSE_MAX).await;
             } else {
                 // A look before the end of a step notes no revision.
                 sleep(schedule.step().clamp(PAUSE_MIN, PAUSE_MAX)).await;
@@ -96,16 +79,13 @@ impl Compaction {
 
     /// That of the cluster, or else that of this node.
     fn retention(&self) -> Retention {
-        self.replica
-            .reader
-            .tables(|tables| tables.retention)
-            .unwrap_or(self.replica.config.options.retention)
+        self.reader.tables(|tables| tables.retention).unwrap_or(self.config.options.retention)
     }
 
     fn due(&self, schedule: &mut Schedule) -> Option<Revision> {
         // The time is read last: the revision was reached by then.
-        let due = schedule.due(self.retention(), self.replica.reader.revision(), Instant::now());
-        due.filter(|revision| *revision > self.replica.reader.compact_revision())
+        let due = schedule.due(self.retention(), self.reader.revision(), Instant::now());
+        due.filter(|revision| *revision > self.reader.compact_revision())
     }
 
     async fn compact_if_due(&self, schedule: &mut Schedule) -> Result<(), Error> {
@@ -113,7 +93,7 @@ impl Compaction {
         self.readiness.read_barrier().await?;
         let Some(revision) = self.due(schedule) else { return Ok(()) };
         // A command of version 3 would upgrade the store, and one of version 2 has no rights in an upgraded one.
-        let is_upgraded = self.replica.reader.is_upgraded();
+        let is_upgraded = self.reader.is_upgraded();
         let command = if is_upgraded {
             let request = CompactionRequest { revision: revision.field(), physical: false };
             Command { account: self.replica.own_account(), op: Some(Op::Compact(request)) }
@@ -142,9 +122,6 @@ impl Compaction {
 
     /// The settings of automatic compaction at this node.
     pub(crate) fn retention_settings(&self) -> [ReplicatedSetting; 2] {
-        retention_settings(
-            self.replica.config.options.retention,
-            self.replica.reader.tables(|it| it.retention),
-        )
+        retention_settings(self.config.options.retention, self.reader.tables(|it| it.retention))
     }
 }

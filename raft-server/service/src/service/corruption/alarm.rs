@@ -45,7 +45,7 @@ impl Corruption {
         loop {
             self.replica.until_in_tables(|| self.differs()).await;
             self.is_named.send_replace(true);
-            tracing::error!(target: TARGET, "{}", text(self.replica.config.node));
+            tracing::error!(target: TARGET, "{}", text(self.config.node));
             while self.differs() {
                 if self.replica.leads() {
                     self.give_up_leadership().await;
@@ -58,30 +58,29 @@ impl Corruption {
     }
 
     fn differs(&self) -> bool {
-        self.replica.reader.tables(|tables| tables.differs(self.replica.config.node.get()))
+        self.reader.tables(|tables| tables.differs(self.config.node.get()))
     }
 
     /// Not etcd's error: with its code and text, clients do not turn to another member.
     fn refusal_for_state(&self) -> Error {
-        Error::unavailable(&text(self.replica.config.node))
+        Error::unavailable(&text(self.config.node))
     }
 
     /// A leader would send its store to others in snapshots. It leads on until a voter that is not named has caught up.
     async fn give_up_leadership(&self) {
-        let (node, raft) = (self.replica.config.node, self.replica.node.status().await.raft);
-        let named: BTreeSet<_> =
-            self.replica.reader.tables(|it| it.differing().map(NodeId).collect());
+        let (node, raft) = (self.config.node, self.node.status().await.raft);
+        let named: BTreeSet<_> = self.reader.tables(|it| it.differing().map(NodeId).collect());
         let voters = raft.membership.voters.iter().copied().filter(|it| !named.contains(it));
         let matched = voters.filter_map(|it| Some((raft.progress.get(&it)?.match_index, it)));
         let Some((_, to)) = matched.max().filter(|it| it.0 >= raft.commit_index) else { return };
         if raft.membership.priority(node) > raft.membership.priority(to) {
             // The next leader would give way to it.
             let change = MembershipChange::SetPriority { node, priority: Priority(0) };
-            if self.replica.node.change_membership(change, None).await.is_ok() {
+            if self.node.change_membership(change, None).await.is_ok() {
                 tracing::warn!(target: TARGET, "this member has priority 0 from now on, so that it does not lead");
             }
         }
-        if let Err(error) = self.replica.node.transfer_leadership(Some(to)).await {
+        if let Err(error) = self.node.transfer_leadership(Some(to)).await {
             tracing::warn!(target: TARGET, %error, "this member has the alarm CORRUPT, and still leads");
             // A transfer holds up the writes.
             sleep(self.replica.election_timeout()).await;

@@ -28,7 +28,7 @@ const PAUSE_FOR_ONE_CHECK: u32 = 4;
 impl Corruption {
     /// Requests the check at the start, and the periodic ones while this node leads.
     pub(crate) async fn request_checks(self: Arc<Self>) {
-        let (options, mut digests) = (&self.replica.config.options, self.replica.node.digests());
+        let (options, mut digests) = (&self.config.options, self.node.digests());
         if options.corruption_check_at_start {
             self.request_check_while(|| true).await;
         }
@@ -36,8 +36,8 @@ impl Corruption {
         // The interval begins at the end of a check, whoever has requested that: a new one would replace it.
         while let Ok(last) = digests.wait_for(|it| !it.is_computing).await.map(|it| it.requested) {
             let due = async {
-                sleep(pause_after_check(interval, self.replica.reader.size_bytes())).await;
-                let mut leadership = self.replica.node.subscribe();
+                sleep(pause_after_check(interval, self.reader.size_bytes())).await;
+                let mut leadership = self.node.subscribe();
                 let _ = leadership.wait_for(|it| it.role == RoleKind::Leader).await;
                 self.request_check_while(|| self.replica.leads()).await;
             };
@@ -72,17 +72,14 @@ impl Corruption {
     /// Waits for the check at the start, if there is one: as long as a call may take, and `patience` without a
     /// leader. The check goes on after that.
     pub(crate) async fn until_checked(&self, patience: Duration) {
-        if !self.replica.config.options.corruption_check_at_start {
+        if !self.config.options.corruption_check_at_start {
             return;
         }
-        let (node, mut digests) = (self.replica.config.node, self.replica.node.digests());
-        let confirmed = digests.wait_for(|it| {
-            is_confirmed(&it.by_index, &self.replica.membership.borrow().membership, node)
-        });
-        let wait = wait_at_start(
-            self.replica.deadline() - Instant::now(),
-            self.replica.reader.size_bytes(),
-        );
+        let (node, mut digests) = (self.config.node, self.node.digests());
+        let confirmed = digests
+            .wait_for(|it| is_confirmed(&it.by_index, &self.membership.borrow().membership, node));
+        let wait =
+            wait_at_start(self.replica.deadline() - Instant::now(), self.reader.size_bytes());
         let obstacle = tokio::select! {
             biased;
             _ = self.until_state_differs() => return,
@@ -97,7 +94,7 @@ impl Corruption {
 
     /// Raises the alarm of each member that differs, while this node leads.
     pub(crate) async fn judge_digests(self: Arc<Self>) {
-        let mut digests = self.replica.node.digests();
+        let mut digests = self.node.digests();
         // An alarm that is disarmed is raised again by the next check, not by the same one.
         let mut raised: BTreeMap<Option<NodeId>, LogIndex> = BTreeMap::new();
         while digests.changed().await.is_ok() {
@@ -105,8 +102,8 @@ impl Corruption {
                 // A new leader receives the digests of its followers again.
                 continue;
             }
-            let named = self.replica.reader.tables(|it| it.differing().map(NodeId).collect());
-            let membership = self.replica.membership.borrow().membership.clone();
+            let named = self.reader.tables(|it| it.differing().map(NodeId).collect());
+            let membership = self.membership.borrow().membership.clone();
             let differing = judge(&digests.borrow_and_update().by_index, &membership, &named);
             for (member, index) in differing {
                 let id = member.map_or(0, NodeId::get);

@@ -8,38 +8,21 @@ pub(super) mod alarm;
 mod checks;
 mod verdict;
 
-use std::sync::Arc;
-
 use tokio::sync::watch;
 
-use super::proposer::Proposer;
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::upgrade::Upgrade;
+use super::layers::built_on;
+use super::write_path::WritePath;
 
 /// Runs the check, and knows its verdict on this member.
 pub(crate) struct Corruption {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    proposer: Arc<Proposer>,
-    upgrade: Arc<Upgrade>,
+    write_path: WritePath,
     /// Whether the check has named this member. It follows the store.
     is_named: watch::Sender<bool>,
 }
+built_on!(Corruption.write_path: WritePath);
 
 impl Corruption {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        proposer: &Arc<Proposer>,
-        upgrade: &Arc<Upgrade>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            proposer: Arc::clone(proposer),
-            upgrade: Arc::clone(upgrade),
-            is_named: watch::Sender::new(false),
-        }
+    pub(super) fn new(write_path: WritePath) -> Self {
+        Self { is_named: watch::Sender::new(false), write_path }
     }
 }

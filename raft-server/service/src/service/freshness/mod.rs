@@ -9,35 +9,24 @@ use raft_server_store::etcd_types::Error;
 use tokio::time::{Instant, timeout};
 
 use self::barriers::Barriers;
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::upgrade::Upgrade;
+use super::layers::built_on;
+use super::write_path::WritePath;
 use raft_server_port::timing;
 use raft_server_port::timing::Stage;
 
 /// Lets the reads of one runtime share read barriers.
 pub(crate) struct Freshness {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    upgrade: Arc<Upgrade>,
+    write_path: WritePath,
     barriers: Barriers,
 }
+built_on!(Freshness.write_path: WritePath);
 
 /// Fails the reads also if the task of the barriers ends before its first poll: they have no timers of their own.
 struct BarriersOwner(Arc<Freshness>);
 
 impl Freshness {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        upgrade: &Arc<Upgrade>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            upgrade: Arc::clone(upgrade),
-            barriers: Barriers::new(),
-        }
+    pub(super) fn new(write_path: WritePath) -> Self {
+        Self { barriers: Barriers::new(), write_path }
     }
 
     /// The task that passes the barriers.
@@ -58,13 +47,13 @@ impl Freshness {
             return passed.inspect(|()| timing::enter(Stage::Read));
         }
         timing::enter(Stage::Read);
-        self.replica.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
+        self.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }
 
     /// The same for a read of keys. Raising a new store to revision 1 needs a quorum, which a serializable read must
     /// not. Without one the store is read at revision 0, so that a watch from the next revision misses nothing.
     pub(super) async fn prepare_read_of_keys(&self, is_serializable: bool) -> Result<(), Error> {
-        let reader = &self.replica.reader;
+        let reader = &self.reader;
         if !(is_serializable && reader.is_upgraded() && reader.revision() == Revision::ZERO) {
             return self.prepare_read(is_serializable).await;
         }
@@ -72,7 +61,7 @@ impl Freshness {
         // The future is large, and only the first reads need it.
         let _ =
             Box::pin(timeout(self.replica.election_timeout(), self.upgrade.prepare_store())).await;
-        self.replica.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
+        self.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }
 
     /// Waits until this node has every write that was acknowledged before its start. That needs a quorum.
@@ -87,7 +76,7 @@ impl Freshness {
     async fn counted_barrier(&self) -> Result<(), Error> {
         let began = Instant::now();
         let passed = self.readiness.read_barrier().await;
-        self.replica.counters.add_barrier(began.elapsed(), passed.is_ok());
+        self.counters.add_barrier(began.elapsed(), passed.is_ok());
         passed
     }
 }

@@ -22,31 +22,25 @@ use tokio::time::timeout_at;
 
 use self::candidate::Candidate;
 use self::quota::Quota;
-use super::auth::Auth;
 use super::auth::caller::{Authorized, Caller};
 use super::freshness::Freshness;
-use super::proposer::Proposer;
+use super::layers::built_on;
 use super::read_threads::ReadKind;
-use super::readiness::Readiness;
-use super::replica::Replica;
 use super::room::Room;
-use super::upgrade::Upgrade;
+use super::write_path::WritePath;
 use raft_server_port::budgets::Charge;
 use raft_server_port::budgets::{Budget, Fit, Share};
 use raft_server_port::timing::{self, Stage};
 
 /// Admits the commands of one runtime.
 pub(crate) struct Gate {
-    pub(super) replica: Arc<Replica>,
-    pub(super) readiness: Arc<Readiness>,
-    pub(super) auth: Arc<Auth>,
-    pub(super) proposer: Arc<Proposer>,
-    pub(super) upgrade: Arc<Upgrade>,
+    pub(super) write_path: WritePath,
     pub(super) freshness: Arc<Freshness>,
     pub(super) quota: Arc<Quota>,
     /// The one place of the commands that read many keys. Shared by all runtimes.
     pub(super) long_commands: Arc<Budget>,
 }
+built_on!(Gate.write_path: WritePath);
 
 /// What a command holds until it has its output.
 pub(crate) struct Passed {
@@ -106,7 +100,7 @@ impl Gate {
             return Err(Refused::Alarm(AlarmType::Nospace));
         }
         // The command may have waited at the quota too.
-        if self.replica.config.options.quota_bytes.is_some() {
+        if self.config.options.quota_bytes.is_some() {
             self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
         }
         Ok(Passed { user, room, _turn: turn })
@@ -140,7 +134,7 @@ impl Gate {
                 };
                 match attempt() {
                     // The right may have been granted at another member.
-                    Err(_) if self.replica.reader.tables(|tables| tables.users.is_enabled) => {
+                    Err(_) if self.reader.tables(|tables| tables.users.is_enabled) => {
                         Box::pin(self.try_to_catch_up()).await;
                         attempt()
                     }
@@ -162,7 +156,7 @@ impl Gate {
         };
         let nospace = (space_use == SpaceUse::Writes).then_some(AlarmType::Nospace);
         let mut alarms = [AlarmType::Corrupt].into_iter().chain(nospace);
-        self.replica.reader.tables(|tables| {
+        self.reader.tables(|tables| {
             let has_no_majority = tables.differs(0).then_some(AlarmType::Corrupt);
             has_no_majority.or_else(|| alarms.find(|alarm| tables.has_alarm(*alarm)))
         })
@@ -176,7 +170,7 @@ impl Gate {
         Ok(match candidate {
             Candidate::Etcd(_, op) => {
                 let reads = CommandReads::of(op);
-                let bytes = self.replica.reader.output_bytes_in_memory(&reads);
+                let bytes = self.reader.output_bytes_in_memory(&reads);
                 bytes.map_err(CallError::from)?.ok_or(Reads::Etcd(reads))
             }
             Candidate::Native { command, output_bytes_max, .. } => {
@@ -209,7 +203,7 @@ impl Gate {
             let reads = Arc::clone(&reads);
             let estimate =
                 move |it: &KvReader, waiting: &Waiting| reads.estimate(it, &work(waiting));
-            self.replica.threads.run(kind, estimate).await.ok_or(Error::STOPPED)?
+            self.threads.run(kind, estimate).await.ok_or(Error::STOPPED)?
         };
         let kind = if has_ranges { ReadKind::Range } else { ReadKind::Key };
         match within(kind, Work::of_short_range).await {
@@ -224,7 +218,7 @@ impl Gate {
             return Ok(self.freshness.prepare_read(false).await?);
         }
         timing::enter(Stage::ReadIndex);
-        match self.replica.node.read_barrier(ReadConsistency::Linearizable).await {
+        match self.node.read_barrier(ReadConsistency::Linearizable).await {
             // A follower that serves no reads cannot wait for the leader's state.
             Ok(_) | Err(ReadError::Refused(Refusal::NotLeader { .. })) => Ok(()),
             Err(error) => Err(Refused::Behind(error)),
@@ -245,7 +239,7 @@ impl Gate {
 
     /// Applies what is committed, if a leader says what that is. Returns false if that takes too long.
     async fn try_to_catch_up(&self) -> bool {
-        let barrier = self.replica.node.read_barrier(ReadConsistency::Linearizable);
+        let barrier = self.node.read_barrier(ReadConsistency::Linearizable);
         !matches!(
             timeout_at(self.replica.deadline(), barrier).await,
             Err(_) | Ok(Err(ReadError::TimedOut))

@@ -21,10 +21,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::candidate::Candidate;
-use crate::service::proposer::Proposer;
-use crate::service::readiness::Readiness;
-use crate::service::replica::Replica;
-use crate::service::upgrade::Upgrade;
+use crate::service::layers::built_on;
+use crate::service::write_path::WritePath;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::quota";
@@ -50,10 +48,7 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Keeps the store within its quota.
 pub(crate) struct Quota {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    proposer: Arc<Proposer>,
-    upgrade: Arc<Upgrade>,
+    write_path: WritePath,
     /// The size of the store when it was measured, and the writes of this member since.
     size_bytes: AtomicU64,
     /// The revision at which this member has last found the store full.
@@ -64,6 +59,7 @@ pub(crate) struct Quota {
     latest: watch::Sender<Option<Look>>,
     overrun: watch::Sender<Overrun>,
 }
+built_on!(Quota.write_path: WritePath);
 
 /// How the writes of other members have taken the store beyond its quota.
 #[derive(Clone, Copy, Default, Debug)]
@@ -85,28 +81,20 @@ struct Look {
 }
 
 impl Quota {
-    pub(crate) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        proposer: &Arc<Proposer>,
-        upgrade: &Arc<Upgrade>,
-    ) -> Self {
+    pub(crate) fn new(write_path: WritePath) -> Self {
         Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            proposer: Arc::clone(proposer),
-            upgrade: Arc::clone(upgrade),
-            size_bytes: replica.reader.size_bytes().into(),
+            size_bytes: write_path.reader.size_bytes().into(),
             full_at: AtomicU64::new(0),
             raising: Mutex::new(()),
             latest: watch::Sender::default(),
             overrun: watch::Sender::default(),
+            write_path,
         }
     }
 
     /// Whether a command would take the store beyond the quota. May wait for a sweep.
     pub(super) async fn exceeds_quota(&self, candidate: Candidate<'_>) -> bool {
-        let Some(quota) = self.replica.config.options.quota_bytes else { return false };
+        let Some(quota) = self.config.options.quota_bytes else { return false };
         let (space_use, bytes) = match candidate {
             Candidate::Etcd(_, op) => (op.space_use(), op.encoded_len()),
             Candidate::Native { command, .. } => (command.space_use(), command.encode().len()),
@@ -121,7 +109,7 @@ impl Quota {
     /// Whether the store has no room for so many bytes, and no sweep makes it in time. Beyond the permitted excess that is
     /// `wait_max`.
     async fn stays_full(&self, bytes: u64, quota: u64, wait_max: Duration) -> bool {
-        let (reader, began) = (&self.replica.reader, Instant::now());
+        let (reader, began) = (&self.reader, Instant::now());
         let mut look = self.look();
         loop {
             let size = look.size_bytes + bytes;
@@ -154,7 +142,7 @@ impl Quota {
 
     fn look(&self) -> Look {
         // A sweep lowers the size first.
-        let freeable_bytes = self.replica.reader.freeable_bytes_max();
+        let freeable_bytes = self.reader.freeable_bytes_max();
         let look = Look { at: Instant::now(), freeable_bytes, size_bytes: self.measure() };
         self.latest.send_replace(Some(look));
         look
@@ -165,12 +153,12 @@ impl Quota {
         let Ok(_turn) = timeout_at(self.replica.deadline(), self.raising.lock()).await else {
             return;
         };
-        self.full_at.store(self.replica.reader.revision().get(), Relaxed);
-        if self.replica.reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)) {
+        self.full_at.store(self.reader.revision().get(), Relaxed);
+        if self.reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)) {
             return;
         }
         let size = ReadableBytes(self.measure());
-        match self.raise_alarm(AlarmType::Nospace, self.replica.config.node).await {
+        match self.raise_alarm(AlarmType::Nospace, self.config.node).await {
             Ok(()) => tracing::warn!(
                 target: TARGET, %size,
                 "the store has reached quota_bytes, and the cluster refuses writes: compact, then run `etcdctl defrag \
@@ -184,10 +172,10 @@ impl Quota {
 
     /// Raises the alarm for the writes of other members, and has compactions free all that they can while space is short.
     pub(crate) async fn follow_size(self: Arc<Self>) {
-        let (reader, quota) = (&self.replica.reader, self.replica.config.options.quota_bytes);
+        let (reader, quota) = (&self.reader, self.config.options.quota_bytes);
         let (mut revision, mut swept) = (reader.revision(), Revision::ZERO);
         loop {
-            self.replica.node.sleep_at_most(INTERVAL).await;
+            self.node.sleep_at_most(INTERVAL).await;
             // After the alarm is disarmed, only a write raises it again.
             let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision
                 && revision.get() != self.full_at.load(Relaxed);
@@ -241,7 +229,7 @@ impl Quota {
     }
 
     fn measure(&self) -> u64 {
-        let bytes = self.replica.reader.size_bytes();
+        let bytes = self.reader.size_bytes();
         self.size_bytes.store(bytes, Relaxed);
         bytes
     }
@@ -250,10 +238,10 @@ impl Quota {
     /// divide by it, so it is never zero.
     pub(crate) fn size_bytes_max(&self, size_bytes: u64) -> u64 {
         let of_disk = || {
-            let space = self.replica.config.space.as_ref()?.report();
+            let space = self.config.space.as_ref()?.report();
             Some(size_bytes.saturating_add(space.free_bytes.saturating_sub(space.reserve_bytes)))
         };
-        let bytes = self.replica.config.options.quota_bytes.or_else(of_disk).unwrap_or(u64::MAX);
+        let bytes = self.config.options.quota_bytes.or_else(of_disk).unwrap_or(u64::MAX);
         bytes.clamp(1, i64::MAX.unsigned_abs())
     }
 

@@ -7,34 +7,22 @@ use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmType};
 use tokio::time::timeout;
 
+use super::layers::built_on;
 use super::members::Members;
-use super::readiness::Readiness;
-use super::replica::Replica;
+use super::write_path::WritePath;
 use raft_server_port::probes::{ALL_ALARMS, Check};
 
 /// Runs the checks of probes, and lists the alarms.
 pub(crate) struct Health {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    members: Arc<Members>,
+    pub(super) write_path: WritePath,
+    pub(super) members: Arc<Members>,
 }
+built_on!(Health.write_path: WritePath);
 
 impl Health {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        members: &Arc<Members>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            members: Arc::clone(members),
-        }
-    }
-
     /// Runs a check of a probe, and counts the result for `/health`.
     pub(crate) async fn counted_check(&self, check: Check) -> Result<(), String> {
-        let (verdict, counters) = (self.check(check).await, &self.replica.counters);
+        let (verdict, counters) = (self.check(check).await, &self.counters);
         if matches!(check, Check::Health { .. }) {
             let count = if verdict.is_ok() {
                 &counters.health_successes
@@ -48,20 +36,19 @@ impl Health {
 
     /// Has the node save its recording whenever another alarm is raised, by any member.
     pub(super) async fn record_alarms(self: Arc<Self>) {
-        let count =
-            || self.replica.reader.tables(|it| it.alarms().count() + it.differing().count());
+        let count = || self.reader.tables(|it| it.alarms().count() + it.differing().count());
         loop {
             let before = count();
             self.replica.until_in_tables(|| count() != before).await;
             if count() > before {
-                self.replica.node.record_alarm();
+                self.node.record_alarm();
             }
         }
     }
 
     /// The alarms that concern this member. It is healthy although the corruption check has named another one.
     pub(super) fn alarms(&self) -> Vec<AlarmMember> {
-        self.alarms_with(|member| [0, self.replica.config.node.get()].contains(&member))
+        self.alarms_with(|member| [0, self.config.node.get()].contains(&member))
     }
 
     pub(super) fn all_alarms(&self) -> Vec<AlarmMember> {
@@ -100,7 +87,6 @@ impl Health {
         }
         if is_serializable {
             return self
-                .replica
                 .node
                 .contradiction()
                 .map_or(Ok(()), |found| Err(format!("RANGE ERROR:{found}")));
@@ -113,7 +99,7 @@ impl Health {
     /// The alarms of the store, with those of some members that differ. While the disk of this member is short of space,
     /// it reports that as one.
     fn alarms_with(&self, counts: impl Fn(u64) -> bool) -> Vec<AlarmMember> {
-        let mut alarms: Vec<_> = self.replica.reader.tables(|tables| {
+        let mut alarms: Vec<_> = self.reader.tables(|tables| {
             let corrupt = |member_id| AlarmMember { member_id, alarm: AlarmType::Corrupt.into() };
             let differing = tables.differing().filter(|member| counts(*member)).map(corrupt);
             tables
@@ -121,10 +107,8 @@ impl Health {
                 .chain(differing.filter(|it| tables.alarms().all(|other| other != *it)))
                 .collect()
         });
-        let own = AlarmMember {
-            member_id: self.replica.config.node.get(),
-            alarm: AlarmType::Nospace.into(),
-        };
+        let own =
+            AlarmMember { member_id: self.config.node.get(), alarm: AlarmType::Nospace.into() };
         if self.replica.is_short_of_space() && !alarms.contains(&own) {
             alarms.push(own);
         }

@@ -23,16 +23,11 @@ use tokio::time::timeout;
 
 use super::clock::TTL_MAX;
 use super::timer::{LeaseTimer, Question};
-use crate::service::auth::Auth;
 use crate::service::auth::caller::Caller;
 use crate::service::base::Base;
-use crate::service::freshness::Freshness;
-use crate::service::gate::Gate;
+use crate::service::layers::built_on;
 use crate::service::read_threads::ReadKind;
-use crate::service::readiness::Readiness;
-use crate::service::replica::Replica;
 use crate::service::room::Room;
-use crate::service::upgrade::Upgrade;
 
 /// The shortest time of a lease, in seconds.
 const TTL_MIN: u64 = 2;
@@ -47,28 +42,12 @@ const ENDING_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// Serves the calls about leases.
 pub(crate) struct Leases {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    auth: Arc<Auth>,
-    upgrade: Arc<Upgrade>,
-    freshness: Arc<Freshness>,
-    gate: Arc<Gate>,
-    timer: Arc<LeaseTimer>,
+    pub(crate) base: Base,
+    pub(crate) timer: Arc<LeaseTimer>,
 }
+built_on!(Leases.base: Base);
 
 impl Leases {
-    pub(crate) fn new(base: &Base, timer: &Arc<LeaseTimer>) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            readiness: Arc::clone(&base.readiness),
-            auth: Arc::clone(&base.auth),
-            upgrade: Arc::clone(&base.upgrade),
-            freshness: Arc::clone(&base.freshness),
-            gate: Arc::clone(&base.gate),
-            timer: Arc::clone(timer),
-        }
-    }
-
     pub(crate) async fn lease_grant(
         &self,
         caller: &Caller,
@@ -78,8 +57,8 @@ impl Leases {
             return Err(Error::TTL_TOO_LARGE);
         }
         let owner = caller.identity(self.auth.permit(caller, |_| Ok(())).await?.account.as_ref());
-        let leases_max = self.replica.config.options.limits.leases_max;
-        if self.replica.reader.tables(|tables| tables.leases.count_of(&owner)) >= leases_max {
+        let leases_max = self.config.options.limits.leases_max;
+        if self.reader.tables(|tables| tables.leases.count_of(&owner)) >= leases_max {
             let text =
                 format!("{owner} has {leases_max} leases: revoke some, or raise limit_leases");
             return Err(Error::new(Code::ResourceExhausted, text));
@@ -169,8 +148,7 @@ impl Leases {
             ttl: -1,
             ..Default::default()
         };
-        let granted =
-            self.replica.reader.tables(|tables| tables.leases.get(id).map(|lease| lease.ttl));
+        let granted = self.reader.tables(|tables| tables.leases.get(id).map(|lease| lease.ttl));
         let Some(granted_ttl) = granted else { return Ok(response) };
         let mut room = Room::of(caller);
         if keys {
@@ -201,10 +179,10 @@ impl Leases {
     ) -> Result<LeaseLeasesResponse, Error> {
         self.freshness.prepare_read(false).await?;
         self.auth.permit(caller, |_| Ok(())).await?;
-        let count = self.replica.reader.tables(|tables| tables.leases.len());
+        let count = self.reader.tables(|tables| tables.leases.len());
         let mut room = Room::of(caller);
         room.wait(count * LISTED_LEASE_BYTES).await;
-        let leases = self.replica.reader.tables(|tables| {
+        let leases = self.reader.tables(|tables| {
             tables.leases.granted_from(0).map(|lease| LeaseStatus { id: lease.id }).collect()
         });
         Ok(LeaseLeasesResponse { header: self.replica.header(), leases })
@@ -229,7 +207,7 @@ impl Leases {
             // With another code, clients would give the lease up.
             return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
         }
-        let granted_at = || self.replica.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
+        let granted_at = || self.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
         if !authorized.grants.is_unrestricted() && granted_at().is_none() {
             // The leader checks no rights, and this node may lack the keys of the lease. A longer wait would cost
             // the holder its lease.

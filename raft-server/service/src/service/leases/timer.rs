@@ -18,12 +18,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::clock::{Deadlines, LeaseClock};
 use super::renewals::{Renewal, Renewals};
-use crate::service::peers::Peers;
-use crate::service::proposer::Proposer;
+use crate::service::layers::built_on;
 use crate::service::proposer::operations::other_outcome;
-use crate::service::readiness::Readiness;
-use crate::service::replica::Replica;
 use crate::service::replica::attempts::Failed;
+use crate::service::write_path::WritePath;
 
 /// The least time between two looks for expired leases.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -37,15 +35,13 @@ const CALL_RENEWALS_MAX: usize = 8192;
 
 /// Counts the time of leases while this node leads, and otherwise asks the leader.
 pub(crate) struct LeaseTimer {
-    replica: Arc<Replica>,
-    peers: Arc<Peers>,
-    readiness: Arc<Readiness>,
-    proposer: Arc<Proposer>,
+    write_path: WritePath,
     clock: LeaseClock,
     pub(super) renewals: Renewals,
     /// The keep-alives in progress.
     pub(super) keep_alives: ByIdentity,
 }
+built_on!(LeaseTimer.write_path: WritePath);
 
 /// What a member asks the leader about leases.
 #[derive(Clone, Copy, Debug)]
@@ -55,21 +51,12 @@ pub(crate) enum Question {
 }
 
 impl LeaseTimer {
-    pub(crate) fn new(
-        replica: &Arc<Replica>,
-        peers: &Arc<Peers>,
-        readiness: &Arc<Readiness>,
-        proposer: &Arc<Proposer>,
-        renewals: Renewals,
-    ) -> Self {
+    pub(crate) fn new(write_path: WritePath, renewals: Renewals) -> Self {
         Self {
-            replica: Arc::clone(replica),
-            peers: Arc::clone(peers),
-            readiness: Arc::clone(readiness),
-            proposer: Arc::clone(proposer),
             clock: LeaseClock::default(),
             renewals,
-            keep_alives: ByIdentity::new(replica.options().limits.keep_alives_max),
+            keep_alives: ByIdentity::new(write_path.replica.options().limits.keep_alives_max),
+            write_path,
         }
     }
 
@@ -83,14 +70,14 @@ impl LeaseTimer {
 
     /// A keep-alive counts when it arrives, and its response does not wait long for the state machine.
     async fn renew_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
-        let term = self.replica.node.leadership().term;
+        let term = self.node.leadership().term;
         let renew = || self.times_in(term, ids, Deadlines::renew);
         let knows_all = |times: Times| times.times.iter().all(|time| time.seconds.is_some());
         // A lease that lasts longer is safe, also if another node leads by now.
         let are_known = self.clock.counts_in(term) && renew().is_ok_and(knows_all);
         let without_state_machine = async {
             sleep(self.replica.election_timeout() / 2).await;
-            self.replica.node.confirm_leadership(term).await
+            self.node.confirm_leadership(term).await
         };
         tokio::select! {
             biased;
@@ -107,7 +94,7 @@ impl LeaseTimer {
     pub(crate) async fn expire_leases(self: Arc<Self>) {
         // No store begins to follow after its import.
         self.replica.until(|reader| reader.is_upgraded() && !self.replica.is_following()).await;
-        let mut leadership = self.replica.node.subscribe();
+        let mut leadership = self.node.subscribe();
         loop {
             let known = *leadership.borrow_and_update();
             if known.role != RoleKind::Leader {
@@ -123,7 +110,7 @@ impl LeaseTimer {
 
     /// Waits until a lease may have expired, the store has changed, or the leadership has.
     async fn until_next_look(&self, term: Term, leadership: &mut watch::Receiver<Leadership>) {
-        let mut flushes = self.replica.reader.subscribe();
+        let mut flushes = self.reader.subscribe();
         let time_left = |deadlines: &mut Deadlines, leases: &LeaseTable, now| {
             deadlines.time_without_work(leases, now).filter(|time| *time > INTERVAL)
         };
@@ -164,12 +151,12 @@ impl LeaseTimer {
             let found = granted_at.iter().filter_map(|at| leases.granted_at(*at));
             found.filter(|lease| lease.ending_from.is_none()).count()
         };
-        let before = self.replica.reader.tables(|tables| live(&tables.leases));
+        let before = self.reader.tables(|tables| live(&tables.leases));
         let keys_max = (before == 0).then_some(LATER_STEP_KEYS);
         let expire = Expire { term: term.get(), granted_at: granted_at.clone(), keys_max };
         self.proposer.propose(None, Op::Expire(expire)).await?;
-        let after = self.replica.reader.tables(|tables| live(&tables.leases));
-        self.replica.counters.add_expired(before.saturating_sub(after));
+        let after = self.reader.tables(|tables| live(&tables.leases));
+        self.counters.add_expired(before.saturating_sub(after));
         Ok(true)
     }
 
@@ -195,17 +182,13 @@ impl LeaseTimer {
 
     /// The term of this node, if it still leads after this call began. It has applied what was committed before.
     async fn confirmed_term(&self) -> Result<Term, Error> {
-        let before = self.replica.node.leadership();
+        let before = self.node.leadership();
         if before.role != RoleKind::Leader {
             return Err(Error::NO_LEADER);
         }
         self.readiness.read_barrier().await?;
         // A follower passes the barrier too.
-        if self.replica.node.leadership() == before {
-            Ok(before.term)
-        } else {
-            Err(Error::NO_LEADER)
-        }
+        if self.node.leadership() == before { Ok(before.term) } else { Err(Error::NO_LEADER) }
     }
 
     fn with_deadlines<T>(
@@ -213,9 +196,9 @@ impl LeaseTimer {
         term: Term,
         work: impl FnOnce(&mut Deadlines, &LeaseTable, Instant) -> T,
     ) -> Result<T, Error> {
-        self.replica.reader.tables(|tables| {
+        self.reader.tables(|tables| {
             // No holder can renew its lease while the leader pauses, and a leader may keep its term through that.
-            let now = self.replica.node.running_time();
+            let now = self.node.running_time();
             if tables.following.is_some() {
                 // Time counts from the cut-over on.
                 return Ok(work(&mut Deadlines::default(), &tables.leases, now));
@@ -258,11 +241,11 @@ impl LeaseTimer {
     async fn call_leader(&self, question: Question, ids: &[i64]) -> Result<Reply, Error> {
         self.replica
             .attempts(|| async {
-                let mut leadership = self.replica.node.subscribe();
+                let mut leadership = self.node.subscribe();
                 let known = leadership.borrow_and_update().leader;
                 let leader = known.ok_or(Failed::ForNow(Error::NO_LEADER))?;
                 let reply = async {
-                    if leader == self.replica.config.node {
+                    if leader == self.config.node {
                         return self.answer(question, ids).await.map(Reply::Times);
                     }
                     let sent = timeout(

@@ -209,8 +209,7 @@ impl Locks {
         let watch = WatchCreateRequest { prev_kv: true, ..deletions_of(entered.own.key.clone()) };
         let deletion = self.events(caller, vec![watch], entered.written_at).try_next().await?;
         let last = deletion.and_then(|event| event.prev_kv);
-        let has_lease =
-            self.replica.reader.tables(|it| it.leases.live(entered.own.lease).is_some());
+        let has_lease = self.reader.tables(|it| it.leases.live(entered.own.lease).is_some());
         Ok(has_lease && last.is_some_and(|last| last.mod_revision != entered.written_at))
     }
 
@@ -231,7 +230,7 @@ impl Locks {
 
     /// Further attempts would keep the store of a stopped node open.
     async fn pause_before_attempt(&self) -> Result<(), Error> {
-        let stopped = timeout(self.replica.election_timeout(), self.replica.node.stopped()).await;
+        let stopped = timeout(self.replica.election_timeout(), self.node.stopped()).await;
         if stopped.is_ok() { Err(Error::STOPPED) } else { Ok(()) }
     }
 }

@@ -19,57 +19,29 @@ use raft_server_store::etcd_types::{ETCD_VERSION, Error, revision_of};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::auth::Auth;
 use super::auth::caller::Caller;
 use super::base::Base;
-use super::freshness::Freshness;
-use super::gate::Gate;
-use super::gate::quota::Quota;
 use super::health::Health;
 use super::keys::SWEEP_TIME_MAX;
+use super::layers::built_on;
 use super::members::Members;
 use super::proposer::operations::other_outcome;
 use super::read_threads::ReadKind;
-use super::readiness::Readiness;
-use super::replica::Replica;
 
 /// Serves the calls of an operator about this member.
 pub(crate) struct Maintenance {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    auth: Arc<Auth>,
-    freshness: Arc<Freshness>,
-    quota: Arc<Quota>,
-    gate: Arc<Gate>,
-    members: Arc<Members>,
-    health: Arc<Health>,
+    pub(super) base: Base,
+    pub(super) members: Arc<Members>,
+    pub(super) health: Arc<Health>,
     /// The last hash of a named revision that was later than the compact revision. Shared by all runtimes.
-    last_hash: watch::Sender<Option<HashResult>>,
+    pub(super) last_hash: watch::Sender<Option<HashResult>>,
 }
+built_on!(Maintenance.base: Base);
 
 impl Maintenance {
-    pub(super) fn new(
-        base: &Base,
-        members: &Arc<Members>,
-        health: &Arc<Health>,
-        last_hash: watch::Sender<Option<HashResult>>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            readiness: Arc::clone(&base.readiness),
-            auth: Arc::clone(&base.auth),
-            freshness: Arc::clone(&base.freshness),
-            quota: Arc::clone(&base.quota),
-            gate: Arc::clone(&base.gate),
-            members: Arc::clone(members),
-            health: Arc::clone(health),
-            last_hash,
-        }
-    }
-
     pub(crate) async fn status(&self, caller: &Caller, _: Empty) -> Result<StatusResponse, Error> {
         self.auth.permit_health_check(caller).await?;
-        let raft = self.replica.node.status().await.raft;
+        let raft = self.node.status().await.raft;
         let store =
             self.replica.read(ReadKind::Key, |reader, _| Ok::<_, Error>(reader.figures())).await?;
         let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
@@ -124,12 +96,10 @@ impl Maintenance {
         self.auth.permit_administration(caller, "defragment the store").await?;
         // Another member may have served the compaction. Without a quorum this one frees what it can.
         let _ = timeout(self.replica.election_timeout(), self.readiness.read_barrier()).await;
-        timeout(SWEEP_TIME_MAX, self.replica.reader.sweep_fully())
-            .await
-            .map_err(|_| Error::TIMED_OUT)?;
+        timeout(SWEEP_TIME_MAX, self.reader.sweep_fully()).await.map_err(|_| Error::TIMED_OUT)?;
         // A snapshot stays until the log is compacted past it, and may now be all that holds the replaced files.
-        if !self.replica.node.status().await.snapshots.is_empty() {
-            self.replica.node.compact().await.map_err(|error| Error::unavailable(&error))?;
+        if !self.node.status().await.snapshots.is_empty() {
+            self.node.compact().await.map_err(|error| Error::unavailable(&error))?;
         }
         Ok(HeaderResponse::default())
     }
@@ -196,11 +166,7 @@ impl Maintenance {
             return Err(Error::NOT_LEADER);
         }
         let time_max = self.replica.deadline() - Instant::now();
-        match self
-            .replica
-            .node
-            .transfer_leadership_within(Some(NodeId(request.target_id)), time_max)
-            .await
+        match self.node.transfer_leadership_within(Some(NodeId(request.target_id)), time_max).await
         {
             Ok(_) => Ok(HeaderResponse::default()),
             Err(TransferError::Refused(Refusal::InvalidTarget { .. })) => {

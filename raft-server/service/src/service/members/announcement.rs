@@ -23,7 +23,7 @@ impl Members {
     /// Keeps the name and the URLs of this member in the store. A command writes the whole record, so a member that
     /// adds or promotes this one may erase them.
     pub(crate) async fn publish_member(self: Arc<Self>) {
-        let (node, urls) = (self.replica.config.node, &self.replica.config.options.client_urls);
+        let (node, urls) = (self.config.node, &self.config.options.client_urls);
         loop {
             self.publish_until_done().await;
             if urls.is_empty() {
@@ -49,8 +49,7 @@ impl Members {
     }
 
     async fn try_publish(&self) -> Result<(), Error> {
-        let (options, published) =
-            (&self.replica.config.options, || self.record_of(self.replica.config.node));
+        let (options, published) = (&self.config.options, || self.record_of(self.config.node));
         if options.client_urls.is_empty() && published().is_none_or(|it| it.client_urls.is_empty())
         {
             return Ok(());
@@ -72,8 +71,7 @@ impl Members {
 
     /// Only etcd's API adds a learner without an address for clients.
     fn is_being_added(&self) -> bool {
-        let (membership, node) =
-            (&self.replica.membership.borrow().membership, self.replica.config.node);
+        let (membership, node) = (&self.membership.borrow().membership, self.config.node);
         let lacks_address =
             membership.nodes.get(&node).is_some_and(|it| it.client_address.is_empty());
         membership.learners.contains(&node) && lacks_address

@@ -39,8 +39,7 @@ impl Members {
         self.upgrade.prepare_store().await?;
         let read = self.membership_to_change(caller).await?;
         self.check_unused(&read.membership, None, &urls)?;
-        let announced =
-            self.replica.reader.tables(|tables| tables.members.keys().next_back().copied());
+        let announced = self.reader.tables(|tables| tables.members.keys().next_back().copied());
         let highest = read.membership.members().last().map(|node| node.get()).max(announced);
         let node = NodeId(highest.unwrap_or(0).saturating_add(1));
         let info = MemberInfo { peer_address, ..MemberInfo::default() };
@@ -85,7 +84,7 @@ impl Members {
         let change = MembershipChange::UpdateAddresses { node, peer_address, client_address };
         let mut response = self.change_members(change, &read).await?;
         // The upgrade needs all members, and this one may be out of reach until it is updated.
-        if self.replica.reader.is_upgraded() {
+        if self.reader.is_upgraded() {
             let before = self.record_of(node).unwrap_or_default();
             let record = Member { node: node.get(), peer_urls: urls, ..before };
             response.members = self.members_with(record).await?;
@@ -106,7 +105,7 @@ impl Members {
             let change = MembershipChange::Promote { node, when: PromoteWhen::Now };
             self.change_members(change, &read).await
         };
-        self.replica.counters.add_promotion(promoted.is_ok());
+        self.counters.add_promotion(promoted.is_ok());
         promoted
     }
 
@@ -120,7 +119,7 @@ impl Members {
             self.replica.until(first).await;
             sleep(PROMOTION_INTERVAL).await;
             let members: Vec<_> =
-                self.replica.reader.tables(|tables| tables.members.values().cloned().collect());
+                self.reader.tables(|tables| tables.members.values().cloned().collect());
             for member in
                 members.into_iter().filter(|member| member.awaits_promotion && self.replica.leads())
             {
@@ -130,9 +129,9 @@ impl Members {
     }
 
     async fn promote(&self, node: NodeId) {
-        if self.replica.node.membership().borrow().membership.learners.contains(&node) {
+        if self.node.membership().borrow().membership.learners.contains(&node) {
             let change = MembershipChange::Promote { node, when: PromoteWhen::Now };
-            if self.replica.node.change_membership(change, None).await.is_err() {
+            if self.node.change_membership(change, None).await.is_err() {
                 return;
             }
         }
@@ -170,7 +169,7 @@ impl Members {
     async fn membership_to_change(&self, caller: &Caller) -> Result<Status, Error> {
         self.readiness.read_barrier().await?;
         self.auth.permit_administration(caller, "change the members").await?;
-        Ok(self.replica.node.status().await.raft)
+        Ok(self.node.status().await.raft)
     }
 
     async fn change_members(
@@ -178,9 +177,9 @@ impl Members {
         change: MembershipChange,
         read: &Status,
     ) -> Result<MembersResponse, Error> {
-        let is_removed = change == MembershipChange::Remove { node: self.replica.config.node };
+        let is_removed = change == MembershipChange::Remove { node: self.config.node };
         let time_max = self.replica.deadline().saturating_duration_since(Instant::now());
-        match self.replica.node.change_membership_as_read(change, read, time_max).await {
+        match self.node.change_membership_as_read(change, read, time_max).await {
             Ok(_) if is_removed => {}
             Ok(_) => self.readiness.read_barrier().await?,
             Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => refused(refusal)?,

@@ -4,7 +4,6 @@ mod announcement;
 mod changes;
 mod peer_urls;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{Membership, NodeId};
@@ -13,42 +12,20 @@ use raft_server_store::etcd_types::{Error, store};
 use tokio::time::timeout;
 
 use self::peer_urls::have_address;
-use super::auth::Auth;
 use super::auth::caller::Caller;
-use super::proposer::Proposer;
-use super::readiness::Readiness;
-use super::replica::Replica;
-use super::upgrade::Upgrade;
+use super::layers::built_on;
+use super::write_path::WritePath;
 
 /// How long the first list after a start waits for this member to replay its log and to be announced.
 const START_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Lists, changes and announces members.
 pub(crate) struct Members {
-    replica: Arc<Replica>,
-    readiness: Arc<Readiness>,
-    auth: Arc<Auth>,
-    proposer: Arc<Proposer>,
-    upgrade: Arc<Upgrade>,
+    pub(super) write_path: WritePath,
 }
+built_on!(Members.write_path: WritePath);
 
 impl Members {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        readiness: &Arc<Readiness>,
-        auth: &Arc<Auth>,
-        proposer: &Arc<Proposer>,
-        upgrade: &Arc<Upgrade>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            readiness: Arc::clone(readiness),
-            auth: Arc::clone(auth),
-            proposer: Arc::clone(proposer),
-            upgrade: Arc::clone(upgrade),
-        }
-    }
-
     pub(crate) async fn member_list(
         &self,
         _: &Caller,
@@ -57,8 +34,7 @@ impl Members {
         if request.linearizable {
             self.readiness.read_barrier().await?;
         }
-        let (own, urls) =
-            (self.replica.config.node.get(), &self.replica.config.options.client_urls);
+        let (own, urls) = (self.config.node.get(), &self.config.options.client_urls);
         let started = async {
             // After a start, this node has to learn again that its last entries are committed.
             let _ = self.readiness.until_replayed().await;
@@ -76,24 +52,24 @@ impl Members {
 
     /// Whether this member is a learner, or its promotion is not complete.
     pub(super) fn is_learner(&self) -> bool {
-        let node = self.replica.config.node;
-        is_learner_in(&self.replica.node.committed_membership(), node)
-            || is_learner_in(&self.replica.membership.borrow().membership, node)
+        let node = self.config.node;
+        is_learner_in(&self.node.committed_membership(), node)
+            || is_learner_in(&self.membership.borrow().membership, node)
     }
 
     /// The committed members. Operators stop a member once a change is listed, and that may cost the quorum while the
     /// change is only in the log.
     pub(super) async fn members(&self) -> Vec<Member> {
         // A read barrier may end before the node has published what it has committed.
-        self.replica.node.status().await;
-        let membership = self.replica.node.committed_membership();
+        self.node.status().await;
+        let membership = self.node.committed_membership();
         membership.members().into_iter().map(|node| self.member(&membership, node)).collect()
     }
 
     pub(super) fn member(&self, membership: &Membership, node: NodeId) -> Member {
         let (info, is_learner) = (membership.nodes.get(&node), is_learner_in(membership, node));
         let mut record = self.record_of(node);
-        if node == self.replica.config.node {
+        if node == self.config.node {
             record = Some(self.with_own_attributes(record.unwrap_or_default()));
         }
         // One that etcd's API has added has no name until it starts. Other nodes may never announce one.
@@ -107,8 +83,7 @@ impl Members {
         }
         if let Some(info) = info.filter(|it| !have_address(&peer_urls, &it.peer_address)) {
             // The members of a cluster have the same scheme, as a rule.
-            let own =
-                self.replica.config.options.peer_urls.first().and_then(|it| it.split_once("://"));
+            let own = self.config.options.peer_urls.first().and_then(|it| it.split_once("://"));
             let scheme = own.map_or("https", |(scheme, _)| scheme);
             peer_urls = vec![format!("{scheme}://{}", info.peer_address)];
         }
@@ -123,13 +98,13 @@ impl Members {
 
     /// What the store has about a member.
     pub(super) fn record_of(&self, node: NodeId) -> Option<store::Member> {
-        self.replica.reader.tables(|tables| tables.members.get(&node.get()).cloned())
+        self.reader.tables(|tables| tables.members.get(&node.get()).cloned())
     }
 
     /// The record of this member with what its configuration says.
     fn with_own_attributes(&self, mut record: store::Member) -> store::Member {
-        let (node, options) = (self.replica.config.node, &self.replica.config.options);
-        if let Some(info) = self.replica.membership.borrow().membership.nodes.get(&node)
+        let (node, options) = (self.config.node, &self.config.options);
+        if let Some(info) = self.membership.borrow().membership.nodes.get(&node)
             && !have_address(&record.peer_urls, &info.peer_address)
             && have_address(&options.peer_urls, &info.peer_address)
         {

@@ -11,8 +11,7 @@ impl Proposer {
     /// Refuses a command for which the disk of a leader has too little space. A leader accepts no
     /// forwarded commands then, so that it decides about each one.
     pub(super) fn admit_to_disk(&self, space_use: SpaceUse, bytes: usize) -> Result<(), NoSpace> {
-        let Some(space) = self.replica.config.space.as_ref().filter(|_| self.replica.leads())
-        else {
+        let Some(space) = self.config.space.as_ref().filter(|_| self.replica.leads()) else {
             return Ok(());
         };
         space.admit(space_use)?;
@@ -22,8 +21,7 @@ impl Proposer {
 
     /// Takes note of the keys that a command has deleted, if the disk is short of space.
     pub(super) fn charge_deletions(&self, output: &Bytes) {
-        if let Some(space) =
-            self.replica.config.space.as_ref().filter(|_| self.replica.is_short_of_space())
+        if let Some(space) = self.config.space.as_ref().filter(|_| self.replica.is_short_of_space())
         {
             space.charge(0, deleted_keys(output));
         }

@@ -18,10 +18,9 @@ use raft_server_store::etcd_types::store::reply::Reply;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::batches::ProposalBatches;
-use super::peers::Peers;
-use super::replica::Replica;
+use super::layers::built_on;
+use super::local::Local;
 use super::replica::attempts::{PAUSE, error_of, is_passing};
-use super::versions::Versions;
 use raft_server_port::budgets::{LARGE_BYTES, LargeCommands};
 use raft_server_port::budgets::{note_queued, while_moving};
 use raft_server_port::timing::{self, Stage};
@@ -35,14 +34,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Proposes the commands of one runtime. It checks no rights.
 pub(crate) struct Proposer {
-    replica: Arc<Replica>,
-    peers: Arc<Peers>,
-    versions: Arc<Versions>,
+    local: Local,
     /// Shared by all runtimes.
     large_commands: Arc<LargeCommands>,
     /// `None` in the runtime of the node, whose driver takes all commands that wait.
     batches: Option<ProposalBatches>,
 }
+built_on!(Proposer.local: Local);
 
 /// An entry for the log.
 #[derive(Debug)]
@@ -89,26 +87,14 @@ pub(crate) enum NoOutput {
 }
 
 impl Proposer {
-    pub(super) fn new(
-        replica: &Arc<Replica>,
-        peers: &Arc<Peers>,
-        versions: &Arc<Versions>,
-    ) -> Self {
-        Self {
-            replica: Arc::clone(replica),
-            peers: Arc::clone(peers),
-            versions: Arc::clone(versions),
-            large_commands: Arc::new(LargeCommands::new()),
-            batches: None,
-        }
+    pub(super) fn new(local: Local) -> Self {
+        Self { large_commands: Arc::new(LargeCommands::new()), batches: None, local }
     }
 
     /// The proposer of another runtime.
     pub(super) fn with_batches(&self, batches: ProposalBatches) -> Self {
         Self {
-            replica: Arc::clone(&self.replica),
-            peers: Arc::clone(&self.peers),
-            versions: Arc::clone(&self.versions),
+            local: self.local.clone(),
             large_commands: Arc::clone(&self.large_commands),
             batches: Some(batches),
         }
@@ -149,10 +135,10 @@ impl Proposer {
         turn: impl Future<Output = T>,
     ) -> Result<T, NoOutput> {
         self.while_applying(self.patience(retry), turn).await.ok_or_else(|| {
-            if self.replica.node.leadership().leader.is_none() {
+            if self.node.leadership().leader.is_none() {
                 return NoOutput::Crowded(Refusal::NoLeader);
             }
-            self.replica.node.count_busy_proposal();
+            self.node.count_busy_proposal();
             let budget = Budget::QueuedProposals;
             NoOutput::Crowded(Refusal::Busy { budget, retry_after: RETRY_AFTER })
         })
@@ -164,7 +150,7 @@ impl Proposer {
         patience: Duration,
         turn: impl Future<Output = T>,
     ) -> impl Future<Output = Option<T>> {
-        while_moving(patience, || self.replica.node.applied_index(), turn)
+        while_moving(patience, || self.node.applied_index(), turn)
     }
 
     /// Pauses after a refusal as busy. `None` once the node has applied nothing for too long: `stall` has its last entry,
@@ -177,7 +163,7 @@ impl Proposer {
         pause: Duration,
         stall: &mut Option<(LogIndex, Instant)>,
     ) -> Option<()> {
-        let (applied, now) = (self.replica.node.applied_index(), Instant::now());
+        let (applied, now) = (self.node.applied_index(), Instant::now());
         stall.take_if(|(before, _)| *before != applied);
         let (_, end) = *stall.get_or_insert((applied, now + self.patience(retry)));
         if now >= end {
@@ -209,7 +195,7 @@ impl Proposer {
 
     /// The end of a command whose outcome this node cannot learn.
     pub(crate) fn unknown_outcome(&self) -> NoOutput {
-        NoOutput::Node(ProposeError::Unknown { leader: self.replica.node.leadership().leader })
+        NoOutput::Node(ProposeError::Unknown { leader: self.node.leadership().leader })
     }
 
     /// A command that may be in the log already is repeated also if the disk is short of space.
@@ -222,7 +208,7 @@ impl Proposer {
         }
         let applied = match &self.batches {
             Some(batches) => batches.propose(command.clone()).await,
-            None => self.replica.node.propose_entry(command.clone()).await,
+            None => self.node.propose_entry(command.clone()).await,
         };
         let applied = applied.map_err(NoOutput::Node)?;
         timing::note_entry(applied.index);
@@ -236,11 +222,11 @@ impl Proposer {
         deadline: Instant,
     ) -> Result<Bytes, NoOutput> {
         loop {
-            let term = self.replica.node.leadership().term;
+            let term = self.node.leadership().term;
             let attempted = match self.attempt(proposal, false).await {
                 // In a later term the command was lost with its leader, and the next one may take it as usual.
                 Err(NoOutput::Node(ProposeError::Refused(Refusal::NotLeader { leader })))
-                    if self.replica.node.leadership().term == term =>
+                    if self.node.leadership().term == term =>
                 {
                     Box::pin(self.attempt_at(leader, &proposal.command)).await
                 }
@@ -252,7 +238,7 @@ impl Proposer {
                 ended => return ended,
             }
             // Each attempt without a leader would count as a failed proposal.
-            if self.replica.node.leadership().leader.is_none() {
+            if self.node.leadership().leader.is_none() {
                 Box::pin(self.wait_for_leader(deadline - 2 * PAUSE)).await;
             } else {
                 sleep(PAUSE).await;
@@ -262,8 +248,7 @@ impl Proposer {
 
     /// The leader is short of space and decides about each command, or the nodes forward none.
     async fn attempt_at(&self, leader: NodeId, command: &Bytes) -> Result<Bytes, NoOutput> {
-        let (mut leadership, term) =
-            (self.replica.node.subscribe(), self.replica.node.leadership().term);
+        let (mut leadership, term) = (self.node.subscribe(), self.node.leadership().term);
         let is_replaced =
             |now: &Leadership| now.term > term && now.leader.is_some_and(|now| now != leader);
         let reply = tokio::select! {
@@ -298,7 +283,7 @@ impl Proposer {
     ) -> Result<Proposed, NoOutput> {
         let mut deadline = None;
         // Of the first attempt only: the others have a deadline.
-        let mut term = Some(self.replica.node.leadership().term);
+        let mut term = Some(self.node.leadership().term);
         loop {
             let failure = match self.attempt(proposal, deadline.is_some()).await {
                 Ok(output) => return Ok(Proposed { output, is_repeated: deadline.is_some() }),
@@ -335,7 +320,7 @@ impl Proposer {
 
     /// Whether a command was refused because the leader of this term has been replaced, and another one is known.
     fn is_lost_with_leader_of(&self, term: Term, failure: &NoOutput) -> bool {
-        let now = self.replica.node.leadership();
+        let now = self.node.leadership();
         matches!(failure.refusal(), Some(Refusal::NotLeader { .. } | Refusal::NoLeader))
             && now.term > term
             && now.leader.is_some()
@@ -345,11 +330,11 @@ impl Proposer {
     /// has stopped: it learns of no leader any more.
     async fn wait_for_leader(&self, deadline: Instant) -> bool {
         sleep(Duration::from_millis(fastrand::u64(PAUSE_MS))).await;
-        let mut leadership = self.replica.node.subscribe();
+        let mut leadership = self.node.subscribe();
         let known = async {
             tokio::select! {
                 biased;
-                _ = self.replica.node.stopped() => false,
+                _ = self.node.stopped() => false,
                 known = leadership.wait_for(|leadership| leadership.leader.is_some()) => known.is_ok(),
             }
         };

@@ -34,9 +34,9 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(5);
 /// A node with its store and its configuration. It checks no rights and proposes nothing.
 pub(crate) struct Replica {
     pub(super) config: ServicesConfig,
-    pub(super) node: NodeHandle,
-    pub(super) reader: KvReader,
-    pub(super) threads: ReadThreads,
+    pub(crate) node: NodeHandle,
+    pub(crate) reader: KvReader,
+    pub(crate) threads: ReadThreads,
     pub(super) membership: watch::Receiver<MembershipInForce>,
     pub(super) counters: Counters,
 }
@@ -55,14 +55,6 @@ impl Replica {
         }
     }
 
-    pub(crate) fn node(&self) -> &NodeHandle {
-        &self.node
-    }
-
-    pub(crate) fn reader(&self) -> &KvReader {
-        &self.reader
-    }
-
     pub(crate) fn options(&self) -> &ServiceOptions {
         &self.config.options
     }
@@ -73,10 +65,6 @@ impl Replica {
 
     pub(crate) fn message_budgets(&self) -> &MessageBudgets {
         &self.config.message_budgets
-    }
-
-    pub(crate) fn read_threads(&self) -> &ReadThreads {
-        &self.threads
     }
 
     pub(crate) fn election_timeout(&self) -> Duration {

@@ -22,26 +22,12 @@ mod stream;
 use std::sync::Arc;
 
 use self::dispatch::Dispatcher;
-use super::auth::Auth;
 use super::base::Base;
-use super::freshness::Freshness;
-use super::replica::Replica;
+use super::layers::built_on;
 
 /// Opens streams of watches.
 pub(crate) struct Watches {
-    replica: Arc<Replica>,
-    auth: Arc<Auth>,
-    freshness: Arc<Freshness>,
-    dispatcher: Arc<Dispatcher>,
+    pub(super) base: Base,
+    pub(super) dispatcher: Arc<Dispatcher>,
 }
-
-impl Watches {
-    pub(super) fn new(base: &Base, dispatcher: &Arc<Dispatcher>) -> Self {
-        Self {
-            replica: Arc::clone(&base.replica),
-            auth: Arc::clone(&base.auth),
-            freshness: Arc::clone(&base.freshness),
-            dispatcher: Arc::clone(dispatcher),
-        }
-    }
-}
+built_on!(Watches.base: Base);
