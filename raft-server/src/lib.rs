@@ -80,6 +80,10 @@ struct CoordinationDoctests;
 #[doc = include_str!("../../docs/embedding/node.md")]
 struct EmbeddingDoctests;
 
+#[cfg(all(doctest, feature = "service"))]
+#[doc = include_str!("../../docs/embedding/service.md")]
+struct ServiceDoctests;
+
 #[cfg(feature = "client")]
 pub mod kv;
 #[cfg(feature = "client")]

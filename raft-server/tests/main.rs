@@ -17,4 +17,5 @@ mod recorded;
 #[cfg(feature = "server")]
 mod runtime;
 #[cfg(feature = "server")]
+mod service;
 mod tutorial;

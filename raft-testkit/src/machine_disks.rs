@@ -160,6 +160,10 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
         self.machine.staged_bytes()
     }
 
+    fn replays_to(&self) -> LogIndex {
+        self.machine.replays_to()
+    }
+
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         self.machine.query(query)
     }

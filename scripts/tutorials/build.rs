@@ -6,7 +6,14 @@ use std::{env, fs, io};
 fn main() -> io::Result<()> {
     let (library, testkit) = (page("library")?, page("testkit")?);
     let ledger = blocks(&testkit, "<!-- src/lib.rs -->\n```rust");
+    let service = page("service")?;
+    let file = |name| blocks(&service, &format!("<!-- src/{name}.rs -->\n```rust"));
+    let upgraded = blocks(&service, "```diff\n").split("@@\n").fold(file("main"), with_hunk);
     let files = [
+        ("v1.rs", file("v1")),
+        ("v2.rs", file("v2")),
+        ("queue_1.rs", file("main")),
+        ("queue_2.rs", upgraded),
         ("counter.rs", blocks(&library, "<!-- src/main.rs -->\n```rust")),
         ("cluster.rs", blocks(&testkit, "<!-- tests/cluster.rs -->\n```rust")),
         ("with_bug.rs", ledger.replace("#[test]", "#[test] #[should_panic = \"same outputs\"]")),
@@ -34,4 +41,13 @@ fn patched(code: &str, difference: &str) -> String {
         assert!(code.contains(removed), "the code of the page lacks this line: {removed}");
         code.replace(removed, added)
     })
+}
+
+/// Applies one hunk of a unified difference.
+fn with_hunk(code: String, hunk: &str) -> String {
+    let side = |sign| -> String {
+        hunk.split_inclusive('\n').filter_map(|it| it.strip_prefix([' ', sign])).collect()
+    };
+    assert_eq!(code.matches(&side('-')).count(), 1, "the code of the page has this once: {hunk}");
+    code.replace(&side('-'), &side('+'))
 }

@@ -38,6 +38,10 @@ impl StateMachine for Box<dyn StateMachine> {
         (**self).staged_bytes()
     }
 
+    fn replays_to(&self) -> LogIndex {
+        (**self).replays_to()
+    }
+
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         (**self).query(query)
     }

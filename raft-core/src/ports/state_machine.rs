@@ -1,11 +1,10 @@
 //! The state machine.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 use core::error::Error;
 
 use bytes::{Buf, Bytes};
@@ -154,6 +153,12 @@ pub trait StateMachine: Send + 'static {
     /// # Errors
     /// When the storage failed since the last call: the node stops.
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure>;
+
+    /// For a machine with parts that are ahead of [`StateMachine::applied`] at a start: the entry that they have reached.
+    /// It can be captured only after that entry is applied again. The default is zero.
+    fn replays_to(&self) -> LogIndex {
+        LogIndex::ZERO
+    }
 
     /// Has no effect, and need not be implemented: the state machine is called on a thread of its own,
     /// however quick it is.

@@ -78,6 +78,7 @@ pub use keep_alive::KeepAlive;
 pub use leases::Lease;
 pub use lock::Lock;
 pub use raft_server_protocol as protocol;
+pub use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
 pub use snapshots::{SnapshotDownload, SnapshotTransport};
 #[cfg(feature = "typed")]
 pub use typed::TypedClient;

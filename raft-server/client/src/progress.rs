@@ -42,6 +42,8 @@ pub(crate) struct Progress {
     pauses: u32,
     pause: Option<Duration>,
     has_connected: bool,
+    #[cfg(feature = "typed")]
+    outputs_missed: u32,
     /// Why the last attempt failed.
     reason: String,
     /// When the node of the last attempt accepts requests again, if it refused that as busy.
@@ -57,6 +59,8 @@ impl Progress {
             pauses: 0,
             pause: None,
             has_connected: false,
+            #[cfg(feature = "typed")]
+            outputs_missed: 0,
             reason: "the timeout expired before the first attempt".to_owned(),
             busy: None,
         }
@@ -64,6 +68,13 @@ impl Progress {
 
     pub(crate) const fn attempts(&self) -> Attempts {
         self.attempts
+    }
+
+    /// Whether a further node is asked for the output of an earlier attempt.
+    #[cfg(feature = "typed")]
+    pub(crate) fn asks_another_node(&mut self) -> bool {
+        self.outputs_missed += 1;
+        self.attempts == Attempts::Repeated && self.outputs_missed <= REDIRECTS_MAX
     }
 
     /// Whether the request may be sent again although its response is lost.

@@ -117,6 +117,11 @@ impl Exchange for TypedRequest {
             Some(ResponseBody::Pong) => return Ok(Some(Ok(result))),
             Some(other) => output(other)?.outcome,
         };
+        // A node may have lost it in a crash.
+        if outcome == Outcome::OutputNotKept && progress.asks_another_node() {
+            nodes.avoid(node);
+            return Ok(None);
+        }
         let Outcome::Refused(refusal) = outcome else { return Err(mismatch(outcome)) };
         Ok(Some(Err(refusal)))
     }

@@ -19,6 +19,7 @@ mod histories;
 mod leadership;
 mod lifecycle;
 mod machine;
+mod managed;
 mod members;
 mod membership;
 mod quorum_guard;

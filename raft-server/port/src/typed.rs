@@ -192,6 +192,12 @@ impl<M: RequestTypes> Client<'_, M> {
         if output.len() > RESULT_BYTES_MAX {
             return Err(about_session(Outcome::OutputNotKept));
         }
+        if let Ok(charge) = self.budget.try_charge(output.len() as u64) {
+            return Ok((output, charge));
+        }
+        // Few outputs wait for room. The client gets the others from their sessions.
+        let _turn =
+            self.queries.try_acquire().map_err(|_| ResponseBody::Unknown { leader: None })?;
         let charge = self.budget.charge(output.len() as u64).await;
         Ok((output, charge))
     }

@@ -1,53 +1,110 @@
 //! The program, as three processes.
 
-use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
-use raft_server::BoxError;
+use raft_core::ports::PeerAddress;
+use raft_core::{ClusterId, NodeId};
+use raft_server::certificates::{node_files, write_cluster};
+use raft_server::typed::TypedHandle;
+use raft_server::{BoxError, Node};
+use raft_server_client::loopback_ports::LoopbackPorts;
+use sqlite_example::Database;
 
-use crate::nodes::{WAIT_MAX, free_addresses};
+use crate::kit::statement;
+use crate::nodes::WAIT_MAX;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_sqlite-example");
+/// The certificates, and the configuration of the README for each node.
+struct Site {
+    root: tempfile::TempDir,
+    addresses: Vec<SocketAddr>,
+    _ports: LoopbackPorts,
+}
 
 /// A node, which is killed when this is dropped.
 struct Process {
-    child: bench_kit::Process,
-    responses: Receiver<String>,
+    _child: bench_kit::Process,
     changes: Receiver<String>,
 }
 
-impl Process {
-    fn start(root: &Path, node: usize, arguments: &[String]) -> Result<Self, BoxError> {
-        let mut command = Command::new(PROGRAM);
-        command.arg(root).arg(node.to_string()).args(arguments);
-        let mut child =
-            bench_kit::Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-        let output = BufReader::new(child.stdout.take().ok_or("no output")?);
-        let ((response, responses), (change, changes)) = (channel(), channel());
-        std::thread::spawn(move || {
-            for line in output.lines().map_while(Result::ok) {
-                let _ = if line.starts_with("change") { &change } else { &response }.send(line);
-            }
-        });
-        Ok(Self { child, responses, changes })
+impl Site {
+    fn new() -> Result<Self, BoxError> {
+        let (root, ports) = (tempfile::tempdir()?, LoopbackPorts::reserve(6, 0)?);
+        write_cluster(root.path(), ClusterId(0x5971), [1, 2, 3].map(NodeId))?;
+        let shown =
+            include_str!("../README.md").split("```").find_map(|it| it.strip_prefix("toml"));
+        let mut config = shown.ok_or("no configuration")?.replace("127.0.0.1:8081", "off");
+        for (port, free) in [7001, 7002, 7003, 7101, 7102, 7103].iter().zip(ports.udp()) {
+            config = config.replace(&format!("\"127.0.0.1:{port}\""), &format!("'{free}'"));
+        }
+        for id in 1..=3 {
+            let own =
+                ["node_id = ", "data_dir = \"", "node-"].iter().fold(config.clone(), |text, it| {
+                    text.replace(&format!("{it}1"), &format!("{it}{id}"))
+                });
+            std::fs::write(root.path().join(format!("{id}.toml")), own)?;
+        }
+        Ok(Self { root, addresses: ports.udp().collect(), _ports: ports })
     }
 
-    /// Repeats a statement until it succeeds: the outcome of one may be unknown when a leader fails.
-    fn run(&mut self, sql: &str) -> Result<String, BoxError> {
+    fn command(&self) -> Command {
+        let endpoints = Vec::from_iter(self.addresses[3..].iter().map(ToString::to_string));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sqlite-example"));
+        command.current_dir(&self.root).env_clear().env("RAFT_ENDPOINTS", endpoints.join(","));
+        command.envs([
+            ("RAFT_CACERT", "ca.pem"),
+            ("RAFT_CERT", "node-1.pem"),
+            ("RAFT_KEY", "node-1.key"),
+            ("RAFT_TIMEOUT", "60"),
+        ]);
+        command
+    }
+
+    fn start(&self, id: usize, flags: &[&str]) -> Result<Process, BoxError> {
+        let mut command = self.command();
+        command.args(["serve", "--config", &format!("{id}.toml")]).args(flags);
+        let mut child = bench_kit::Process::start(command.stdout(Stdio::piped()))?;
+        let lines = BufReader::new(child.stdout.take().ok_or("no output")?).lines();
+        let (change, changes) = channel();
+        std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|it| change.send(it)));
+        Ok(Process { _child: child, changes })
+    }
+
+    fn run<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Result<String, BoxError> {
+        let output = self.command().args(arguments).output()?;
+        if !output.status.success() {
+            return Err(String::from_utf8(output.stderr)?.into());
+        }
+        Ok(String::from_utf8(output.stdout)?.replace('\n', ""))
+    }
+
+    fn sql(&self, sql: &str) -> Result<String, BoxError> {
+        self.run(["sql", sql])
+    }
+
+    /// Repeats a statement until it returns a row.
+    fn row(&self, sql: &str) -> String {
         let began = Instant::now();
         loop {
-            writeln!(self.child.stdin.as_mut().ok_or("no input")?, "{sql}")?;
-            let response = self.responses.recv_timeout(WAIT_MAX)?;
-            if response.starts_with("ok") {
-                return Ok(response);
+            match self.sql(sql) {
+                Ok(row) if !row.is_empty() => return row,
+                other => assert!(began.elapsed() < WAIT_MAX, "{sql}: {other:?}"),
             }
-            assert!(began.elapsed() < WAIT_MAX, "{sql}: {response}");
         }
     }
 
+    fn found(&self) -> Result<Vec<Process>, BoxError> {
+        let nodes = (1..=3).map(|id| self.start(id, &["--bootstrap"])).collect();
+        self.sql("CREATE TABLE t (a)")?;
+        self.sql("INSERT INTO t VALUES (1)")?;
+        nodes
+    }
+}
+
+impl Process {
     fn wait_for_change(&self, text: &str) -> Result<(), BoxError> {
         while !self.changes.recv_timeout(WAIT_MAX)?.contains(text) {}
         Ok(())
@@ -56,28 +113,73 @@ impl Process {
 
 #[test]
 fn rows_the_clock_and_the_changes_outlive_a_killed_leader() -> Result<(), BoxError> {
-    let root = tempfile::tempdir()?;
-    assert!(Command::new(PROGRAM).arg(root.path()).status()?.success());
-    let addresses = free_addresses::<3>().map(|address| address.to_string());
-    let first = [&addresses[..], &["create".to_owned()]].concat();
-    let create = |node| Process::start(root.path(), node, &first);
-    let mut nodes = vec![create(1)?, create(2)?, create(3)?];
-    nodes[0].run("CREATE TABLE IF NOT EXISTS t (a PRIMARY KEY)")?;
-    nodes[1].run("REPLACE INTO t VALUES (1)")?;
-    assert_eq!(nodes[2].run("SELECT a FROM t")?, "ok [Integer(1)]");
-    nodes[2].wait_for_change("REPLACE INTO t VALUES (1)")?;
-
-    let leader = nodes[0].run("SELECT node FROM clock")?;
+    let site = Site::new()?;
+    let mut nodes = site.found()?;
+    let leader = site.row("SELECT node FROM clock");
     let leader: usize = leader.trim_matches(|char: char| !char.is_ascii_digit()).parse()?;
     drop(nodes.remove(leader - 1));
-    nodes[0].run("REPLACE INTO t VALUES (2)")?;
-    nodes[1].wait_for_change("REPLACE INTO t VALUES (2)")?;
-    // The overflow is an error until another node has written the clock.
-    nodes[1]
-        .run(&format!("SELECT abs((node != {leader}) - 9223372036854775807 - 1) FROM clock"))?;
+    site.sql("INSERT INTO t VALUES (2)")?;
+    nodes[1].wait_for_change("VALUES (2)")?;
+    site.row(&format!("SELECT node FROM clock WHERE node != {leader}"));
+    nodes[0] = site.start(leader, &[])?;
+    assert_eq!(site.sql("SELECT a FROM t")?, "[Integer(1)][Integer(2)]");
+    Ok(())
+}
 
-    let mut restarted = Process::start(root.path(), leader, &addresses)?;
-    assert_eq!(restarted.run("SELECT a FROM t")?, "ok [Integer(1)][Integer(2)]");
-    assert!(restarted.child.wait(WAIT_MAX).ok_or("it does not end with its input")?.success());
+#[test]
+fn one_survivor_recovers_and_its_backup_founds_a_cluster() -> Result<(), BoxError> {
+    let site = Site::new()?;
+    site.found()?[0].wait_for_change("VALUES (1)")?;
+    site.run("recover --config 1.toml --apply --force".split(' '))?;
+    let survivor = site.start(1, &[])?;
+    site.sql("INSERT INTO t VALUES (2)")?;
+    site.run("snapshot save backup".split(' '))?;
+    assert!(site.run("snapshot status backup".split(' '))?.contains("version      1"));
+    drop(survivor);
+
+    let mut nodes = Vec::new();
+    for id in 1..=3 {
+        let restore = |flags| {
+            site.run(format!("snapshot restore backup --config {id}.toml{flags}").split(' '))
+        };
+        assert!(
+            restore(" --same-cluster-id").is_err_and(|it| it.to_string().contains("not empty"))
+        );
+        std::fs::remove_dir_all(site.root.path().join(id.to_string()))?;
+        assert!(restore("").is_err_and(|it| it.to_string().contains("that of the saved cluster")));
+        restore(" --same-cluster-id")?;
+        nodes.push(site.start(id, &[])?);
+    }
+    site.sql("INSERT INTO t VALUES (3)")?;
+    assert_eq!(site.sql("SELECT sum(a) FROM t")?, "[Integer(6)]");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_of_over_quic_become_a_service_one_by_one() -> Result<(), BoxError> {
+    let (site, mut old, mut new) = (Site::new()?, Vec::new(), Vec::new());
+    let founders = || (1..=3).map(NodeId).zip(&site.addresses);
+    for (id, listen) in founders() {
+        let (data, tls) = (site.root.path().join(id.to_string()), node_files(&site.root, id));
+        let peers = founders().map(|(id, at)| PeerAddress::new(id, at.to_string()));
+        // With it, a node acts as one of 0.1.2.
+        let builder =
+            Node::over_quic(&data, &tls, *listen, peers, Node::settings())?.allow_rollback(true);
+        let node = builder.state_machine(Database::open(&data)?).start().await?;
+        old.push(TypedHandle::<Database>::new(node).time_max(WAIT_MAX));
+    }
+    old[0].propose(&vec![statement("CREATE TABLE t (a PRIMARY KEY)")]).await??;
+    for (id, database) in (1..).zip(old) {
+        assert_eq!(database.read(&statement("SELECT a FROM t")).await?.len(), id - 1);
+        database.node().compact().await?;
+        database.node().shutdown().await;
+        new.push(site.start(id, &[])?);
+        site.row(&format!("REPLACE INTO t VALUES ({id}) RETURNING a"));
+    }
+    let began = Instant::now();
+    while !site.root.path().join("3/store/sessions").exists() {
+        assert!(site.sql("SELECT 1").is_ok() && began.elapsed() < WAIT_MAX);
+    }
+    assert_eq!(site.sql("INSERT INTO t SELECT sum(a) FROM t RETURNING a")?, "[Integer(6)]");
     Ok(())
 }

@@ -9,6 +9,9 @@ const CARGO: &str = r#"
 cargo() {
     case "$1 $2" in
     "new "*) "$cargo" "$@" ;;
+    "build ")
+        mkdir -p target/debug && ln -s "$queue$((patched + 1))" next && mv next target/debug/queue
+        ;;
     "run -q") "$program" "${@:4}" ;;
     "test "*)
         if [ "$patched" ]; then other=with_bug; else other=fixed; fi
@@ -45,6 +48,27 @@ fn commands_of_the_testkit_tutorial_print_what_it_shows() {
     Reader::new(directory.path(), &setup(), &[]).follow(&page("testkit"));
 }
 
+#[test]
+fn commands_of_the_service_tutorial_print_what_it_shows() {
+    let (ports, shown) = (LoopbackPorts::reserve(2, 1).unwrap(), ["7000", "7001", "8080"]);
+    // A free port may contain the digits of a port of the page.
+    let marked =
+        shown.iter().fold(page("service"), |page, it| page.replace(it, &format!("<{it}>")));
+    let page = shown.iter().zip(ports.udp().chain(ports.tcp())).fold(marked, |page, (it, free)| {
+        page.replace(&format!("<{it}>"), &free.port().to_string())
+    });
+    let directory = tempfile::tempdir().unwrap();
+    Reader::new(directory.path(), &setup(), &["/metrics", "queue taken"]).follow(&page);
+}
+
+#[test]
+fn service_has_at_most_40_lines_beside_its_state_machine_and_the_readme_shows_its_main() {
+    let program = include_str!(concat!(env!("OUT_DIR"), "/queue_1.rs"));
+    assert!(program.lines().count() <= 40);
+    let main = &program[program.find("fn main").unwrap()..];
+    assert!(std::fs::read_to_string(path("README.md")).unwrap().contains(main));
+}
+
 fn page(name: &str) -> String {
     std::fs::read_to_string(path(&format!("docs/getting-started/{name}-tutorial.md"))).unwrap()
 }
@@ -52,5 +76,9 @@ fn page(name: &str) -> String {
 fn setup() -> String {
     let (cargo, program) = (env!("CARGO"), env!("CARGO_BIN_EXE_counter-tutorial"));
     let tests = std::env::current_exe().unwrap();
-    format!("cargo='{cargo}' program='{program}' tests='{}'{CARGO}", tests.display())
+    let queue = env!("CARGO_BIN_EXE_queue-tutorial-1").trim_end_matches('1');
+    format!(
+        "export RAFT_TIMEOUT=30; queue='{queue}' cargo='{cargo}' program='{program}' tests='{}'{CARGO}",
+        tests.display()
+    )
 }

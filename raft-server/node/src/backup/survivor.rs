@@ -128,7 +128,7 @@ impl Survivor {
         let (mut applied, mut state) = self.beginning(&mut machine)?;
         scratch.restore(applied, &mut *state)?;
         while applied.index < last.index {
-            applied = self.apply_batch(applied.index.next(), &mut scratch)?;
+            applied = self.apply_batch(applied.index.next(), last.index, &mut scratch)?;
         }
         let source = Box::new(Salvaged { source: scratch.capture()?, _machine: scratch });
         Ok(CapturedState { last, membership: (index, membership.without_record()), source })
@@ -148,12 +148,17 @@ impl Survivor {
 
     /// The state that the log continues, and its last entry.
     fn beginning(
-        &self,
+        &mut self,
         machine: &mut impl StateMachine,
     ) -> Result<(LogId, Box<dyn SnapshotSource>), BackupError> {
         let (applied, terms) = (machine.applied()?, &self.recovered.terms);
         if let Some(term) = terms.term_at(applied) {
-            return Ok((LogId::new(term, applied), machine.capture()?));
+            let (mut applied, to) = (LogId::new(term, applied), machine.replays_to());
+            terms.term_at(to.max(applied.index)).ok_or(BackupError::Diverged(to))?;
+            while applied.index < to {
+                applied = self.apply_batch(applied.index.next(), to, machine)?;
+            }
+            return Ok((applied, machine.capture()?));
         }
         let diverged = || BackupError::Diverged(applied);
         let store = self.snapshots.as_ref().filter(|_| applied < terms.base().index);
@@ -167,9 +172,10 @@ impl Survivor {
     fn apply_batch(
         &mut self,
         from: LogIndex,
+        to: LogIndex,
         scratch: &mut impl StateMachine,
     ) -> Result<LogId, BackupError> {
-        let entries = self.reader.read(from, self.last().index, BATCH_BYTES)?;
+        let entries = self.reader.read(from, to, BATCH_BYTES)?;
         let missing = || StoreError::Corrupt {
             what: format!("entry {from}"),
             detail: "the log does not return it".to_owned(),

@@ -13,6 +13,7 @@ use raft_core::{LogId, LogIndex, Node, NodeId, Timestamp};
 
 use crate::mailbox::arrivals::{Arrivals, DeferredDigest};
 use crate::mailbox::host_message::{Digests, HostMessage};
+use crate::managed::view::OF_OUTPUTS;
 use crate::observation::divergence::Divergence;
 use crate::shared::Shared;
 
@@ -199,10 +200,10 @@ impl DigestComparison {
             }
             compared.push((index, own));
             self.shared.counters.digests_compared.add(1);
-            if own == theirs {
-                self.on_equal(peer, index);
-            } else {
+            if own != theirs {
                 self.on_different(peer, index);
+            } else if !OF_OUTPUTS.contains(&own.version) {
+                self.on_equal(peer, index);
             }
         }
         compared

@@ -10,7 +10,7 @@ use super::node_handle::NodeHandle;
 use crate::consistency::Consistency;
 use crate::error::{CommandError, ProposeError};
 use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome};
-use crate::managed::view::{AGREEMENT, ManagedView};
+use crate::managed::view::{AGREEMENT, ManagedView, ViewState};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::managed";
@@ -72,17 +72,19 @@ impl NodeHandle {
         view.state().upgrades += 1;
         let _upgrading = Upgrading(view);
         let switched = async {
-            while view.state().version < view.version_max {
-                if self.leadership().role != RoleKind::Leader {
-                    return Err(ProposeError::from(self.redirection()).into());
+            while self.leadership().role == RoleKind::Leader {
+                if view.state().version == view.version_max {
+                    return Ok(view.version_max);
                 }
                 sleep(PAUSE).await;
             }
-            Ok(view.version_max)
+            Err(ProposeError::from(self.redirection()).into())
         };
-        timeout(time_max, switched).await.unwrap_or_else(|_| match self.due_envelope(view) {
-            Some(_) => Err(ProposeError::Unknown { leader: None }.into()),
-            None => Err(CommandError::NotUpgraded(view.version_max)),
+        timeout(time_max, switched).await.unwrap_or_else(|_| {
+            let may_be_agreed = self.membership().borrow().version > self.shared().applied.get()
+                || self.due_envelope(view).is_some();
+            let unknown = ProposeError::Unknown { leader: None }.into();
+            Err(if may_be_agreed { unknown } else { CommandError::NotUpgraded(view.version_max) })
         })
     }
 
@@ -105,20 +107,20 @@ impl NodeHandle {
         let (handle, mut history, mut stopped) =
             (self.downgrade(), self.history(), self.shared().stopped.subscribe());
         let follow = async move {
+            let mut compaction_pause = Duration::from_secs(1);
             while let Some(node) = handle() {
-                let due = node.due_envelope(&view);
-                // A later program, without the earlier version, could not replay its entries.
-                if due.is_none() && std::mem::take(&mut view.state().has_switched) {
-                    let error = node.compact().await.err().map(tracing::field::display);
-                    tracing::info!(target: TARGET, version = view.version_max, error, "the state machine is upgraded");
-                }
-                if let Some((envelope, term)) = due.zip(node.shared().leading.get()) {
+                let (leading, due) = (node.shared().leading.get(), node.due_envelope(&view));
+                let is_compacted = due.is_some() || node.drop_earlier_entries(&view).await;
+                if let Some((envelope, term)) = due.zip(leading) {
                     // It stays due after a failure.
                     let _ = node.propose_in_term(term, envelope.around(&[])).await;
                 }
                 drop(node);
                 if due.is_some() {
                     sleep(PAUSE).await;
+                } else if !is_compacted {
+                    sleep(compaction_pause).await;
+                    compaction_pause *= 2;
                 } else if history.changed().await.is_err() {
                     return;
                 }
@@ -131,6 +133,21 @@ impl NodeHandle {
                 () = follow => {}
             }
         });
+    }
+
+    /// A later program, without the earlier version, could not replay its entries. Returns whether they are gone.
+    async fn drop_earlier_entries(&self, view: &ManagedView) -> bool {
+        let ViewState { switched_at: Some(switch), version, .. } = *view.state() else {
+            return true;
+        };
+        let is_compacted = self.compact().await.is_ok_and(|first| first > switch);
+        if is_compacted {
+            // It has no effect, but a log store makes a compaction durable with its next write.
+            let _ = self.propose(Envelope::Switch(version).around(&[])).await;
+            view.state().switched_at = None;
+            tracing::info!(target: TARGET, version, "the state machine is upgraded");
+        }
+        is_compacted
     }
 
     fn due_envelope(&self, view: &ManagedView) -> Option<Envelope<'static>> {

@@ -176,6 +176,10 @@ impl<'a> View<'a> {
             };
             (Some(*own) > agreed).then_some(())?;
             let managed = self.managed.filter(|_| name == AGREEMENT);
+            // A program without the version of its log stops while it replays that log.
+            let has_replayed =
+                self.core.term_at(self.core.applied_index()) == Some(self.core.term());
+            (managed.is_none() || is_founding || has_replayed).then_some(())?;
             let own = managed.map_or(*own, |view| view.version_wanted().into());
             let counted =
                 self.members().filter(|&(_, peer)| !is_founding || self.is_accepted(peer));

@@ -110,3 +110,44 @@ impl Session {
 pub(crate) fn response(output: Option<&[u8]>) -> Bytes {
     output.map_or_else(|| Outcome::OutputNotKept.before(&[]), |it| Outcome::Executed.before(it))
 }
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{LogIndex, Term};
+
+    use super::*;
+
+    fn open(record: &mut Record, owner: &'static str) -> CommandId<'static> {
+        let at = LogId::new(Term(1), LogIndex(record.uses));
+        CommandId { owner, session: record.open(owner, at), serial: 1 }
+    }
+
+    #[test]
+    fn owner_with_too_many_sessions_loses_its_own_least_used_one() {
+        let mut record = Record::default();
+        let [other, used, idle] = ["other", "web", "web"].map(|it| open(&mut record, it));
+        record.on_executed(used, None);
+        let exist = |record: &Record| {
+            [other, used, idle]
+                .map(|id| record.response_to(CommandId { serial: 2, ..id }).is_none())
+        };
+        (1..SESSIONS_OF_OWNER_MAX).for_each(|_| _ = open(&mut record, "web"));
+        assert_eq!(exist(&record), [true, true, false]);
+        for owner in ["a", "b", "c"].repeat(SESSIONS_OF_OWNER_MAX) {
+            open(&mut record, owner);
+        }
+        assert_eq!((exist(&record), record.sessions), ([false, true, false], SESSIONS_MAX));
+    }
+
+    #[test]
+    fn older_outputs_are_dropped_and_their_commands_stay_executed() {
+        let (mut record, output) = (Record::default(), vec![1; OUTPUT_BYTES_MAX / 4]);
+        let ids = [(); 5].map(|()| open(&mut record, "web"));
+        ids.iter().for_each(|id| record.on_executed(*id, Some(&output)));
+        let outcomes = ids.map(|id| Outcome::of(&record.response_to(id).unwrap()).0);
+        assert_eq!(
+            (&outcomes[..3], &outcomes[3..]),
+            (&[Outcome::OutputNotKept; 3][..], &[Outcome::Executed; 2][..])
+        );
+    }
+}

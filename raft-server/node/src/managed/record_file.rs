@@ -14,6 +14,9 @@ use raft_core::ports::StorageFailure;
 
 const NAME: &str = "sessions";
 
+/// The index of the frame that announces a change of the version.
+pub(crate) const CHANGE: LogIndex = LogIndex(u64::MAX);
+
 #[derive(Debug)]
 pub(crate) struct RecordFile {
     directory: PathBuf,
@@ -24,13 +27,12 @@ pub(crate) struct RecordFile {
     pub(crate) record_bytes: u64,
     /// The outputs that a start has found, until their entries are replayed.
     pub(crate) outputs: BTreeMap<LogIndex, Bytes>,
-    unwritten: Vec<u8>,
 }
 
 impl RecordFile {
     pub(crate) fn within(directory: PathBuf) -> Self {
-        let (file, index, record_bytes, outputs, unwritten) = Default::default();
-        Self { directory, file, index, record_bytes, outputs, unwritten }
+        let (file, index, record_bytes, outputs) = Default::default();
+        Self { directory, file, index, record_bytes, outputs }
     }
 
     /// Returns the record, if there is one.
@@ -54,10 +56,9 @@ impl RecordFile {
     /// Replaces the file, atomically and durably.
     pub(crate) fn replace(&mut self, index: LogIndex, record: &[u8]) -> Result<(), StorageFailure> {
         raft_storage::data_directory::create(&self.directory).map_err(StorageFailure::of)?;
-        let (draft, mut frame) = (self.directory.join("sessions.new"), Vec::new());
-        put_frame(&mut frame, index, record);
+        let draft = self.directory.join("sessions.new");
         let written = File::create(&draft).and_then(|mut file| {
-            file.write_all(&frame)?;
+            file.write_all(&frame(index, record))?;
             file.sync_all()?;
             fs::rename(&draft, self.directory.join(NAME))?;
             File::open(&self.directory)?.sync_all().map(|()| file)
@@ -68,19 +69,15 @@ impl RecordFile {
         Ok(())
     }
 
-    pub(crate) fn add_output(&mut self, index: LogIndex, output: &[u8]) {
-        put_frame(&mut self.unwritten, index, output);
-    }
-
-    /// The size of the outputs that are added and not written.
-    pub(crate) const fn staged_bytes(&self) -> u64 {
-        self.unwritten.len() as u64
-    }
-
-    pub(crate) fn write_outputs(&mut self) -> Result<(), StorageFailure> {
-        let frames = std::mem::take(&mut self.unwritten);
-        let written = self.file.iter_mut().try_for_each(|file| file.write_all(&frames));
+    pub(crate) fn append(&mut self, index: LogIndex, output: &[u8]) -> Result<(), StorageFailure> {
+        let written = self.file.iter_mut().try_for_each(|it| it.write_all(&frame(index, output)));
         written.map_err(|error| self.failure(error))
+    }
+
+    /// Records that the engine may get another version than the record has.
+    pub(crate) fn announce_change(&mut self) -> Result<(), StorageFailure> {
+        self.append(CHANGE, &[])?;
+        self.file.iter().try_for_each(File::sync_data).map_err(|error| self.failure(error))
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> StorageFailure {
@@ -88,11 +85,10 @@ impl RecordFile {
     }
 }
 
-fn put_frame(out: &mut Vec<u8>, index: LogIndex, content: &[u8]) {
-    let start = out.len();
-    out.extend([index.get(), content.len() as u64].map(u64::to_be_bytes).as_flattened());
-    out.extend_from_slice(content);
-    out.extend(crc32c::crc32c(&out[start..]).to_be_bytes());
+fn frame(index: LogIndex, content: &[u8]) -> Vec<u8> {
+    let head = [index.get(), content.len() as u64].map(u64::to_be_bytes);
+    let checksum = crc32c::crc32c_append(crc32c::crc32c(head.as_flattened()), content);
+    [head.as_flattened(), content, &checksum.to_be_bytes()].concat()
 }
 
 /// Takes nothing of a frame that is incomplete or damaged.

@@ -13,6 +13,9 @@ use crate::error::StreamError;
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
 
+/// The versions of digests of outputs. Equal outputs do not show that states are equal again.
+pub(crate) const OF_OUTPUTS: std::ops::Range<u32> = 2 << 30..3 << 30;
+
 const SKIPPED_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
@@ -28,8 +31,8 @@ pub(crate) struct ViewState {
     pub(crate) version: u32,
     /// Whether the log has envelopes. Before that, a member may be unable to read one.
     pub(crate) has_begun: bool,
-    /// The log still has entries of the earlier version.
-    pub(crate) has_switched: bool,
+    /// While the log has entries of the earlier version.
+    pub(crate) switched_at: Option<LogIndex>,
     pub(crate) waits_for_command: bool,
     /// The calls of `NodeHandle::upgrade` in progress.
     pub(crate) upgrades: usize,

@@ -154,3 +154,39 @@ compounds! {
         }
     },
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BinaryHeap, HashMap, HashSet};
+
+    use super::*;
+
+    #[test]
+    fn order_within_maps_sets_and_heaps_is_ignored() {
+        let state = |numbers: Vec<u32>| {
+            let map: HashMap<_, HashSet<_>> =
+                numbers.iter().map(|&it| (it, (0..it).collect())).collect();
+            of_value(&(vec![Some(map)], BinaryHeap::from(numbers))).unwrap()
+        };
+        assert_eq!(state((0..50).collect()), state((0..50).rev().collect()));
+        assert_ne!(state((0..50).collect()), state((1..51).collect()));
+    }
+
+    #[test]
+    fn exchanged_values_are_noticed() {
+        let forms = |[a, b]: [u8; 2]| {
+            [
+                of_value(&vec![a, b]),
+                of_value(&VecDeque::from([a, b])),
+                of_value(&[a, b][..]),
+                of_value(&(a, b)),
+                of_value(&HashMap::from([("x", a), ("y", b)])),
+                of_value(&HashMap::from([(a, b)])),
+                of_value(&format!("{a}{b}")),
+            ]
+        };
+        for (one, other) in forms([1, 2]).into_iter().zip(forms([2, 1])) {
+            assert_ne!(one, other);
+        }
+    }
+}

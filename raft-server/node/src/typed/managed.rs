@@ -21,8 +21,8 @@ use crate::builder::NodeBuilder;
 use crate::encoding::decode;
 use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome, joined};
 use crate::managed::record::{Record, response};
-use crate::managed::record_file::RecordFile;
-use crate::managed::view::{AGREEMENT, ManagedView};
+use crate::managed::record_file::{CHANGE, RecordFile};
+use crate::managed::view::{AGREEMENT, ManagedView, OF_OUTPUTS};
 use crate::source_io::SourceReader;
 
 /// The format of an encoded record.
@@ -129,7 +129,8 @@ impl<M: Versioned> Managed<M> {
             let output = self.machine.apply(at, command)?;
             if let Some(file) = &mut self.file {
                 self.outputs.1 = mixed(self.outputs.1, of_unordered_bytes(&output));
-                id.inspect(|_| file.add_output(at.index, &output));
+                id.map_or(Ok(()), |_| file.append(at.index, &output))?;
+                self.unrecorded_bytes += output.len() as u64;
             }
             Some(output)
         };
@@ -190,7 +191,8 @@ impl<M: Versioned> Managed<M> {
     /// Without a file, a start takes the record for empty. So an empty one is written before the record has any content.
     fn create_file(&mut self) -> Result<(), StorageFailure> {
         let Some(file) = self.file.as_mut().filter(|it| it.index.is_none()) else { return Ok(()) };
-        let empty: Encoded = (FORMAT, 0, None, VecDeque::new(), Record::default());
+        let empty: Encoded =
+            (FORMAT, self.machine.version(), None, VecDeque::new(), Record::default());
         file.replace(self.machine.durable_applied()?.min(self.flushed), &joined(&empty, &[]))
     }
 
@@ -213,7 +215,12 @@ impl<M: Versioned> StateMachine for Managed<M> {
                 "it has lost data: it had applied entry {at}, and now has entry {engine}; replace this member"
             )));
         }
-        self.load(at, stored.map(|it| decoded::<M>(&it)).transpose()?.unwrap_or_default());
+        let stored = stored.map(|it| decoded::<M>(&it)).transpose()?;
+        // A node that ran with another version would make the members agree on it.
+        if self.file.as_ref().is_some_and(|file| !file.outputs.contains_key(&CHANGE)) {
+            stored.iter().try_for_each(|(_, version, ..)| self.check_version(*version))?;
+        }
+        self.load(at, stored.unwrap_or_default());
         Ok(at)
     }
 
@@ -235,21 +242,24 @@ impl<M: Versioned> StateMachine for Managed<M> {
             return Ok(self.execute(at, None, entry)?.unwrap_or_default());
         };
         match (envelope, self.record.version) {
-            (Envelope::Begin(version), None) => {
+            // A leader that has lost its file begins again. All members then have its empty record.
+            (Envelope::Begin(version), earlier) => {
                 self.create_file()?;
-                self.set_version(at, version)?;
+                self.record = Record::default();
+                self.set_version(at, earlier.unwrap_or(version))?;
             }
             (_, None) => {
                 Err(StorageFailure::of("its file `sessions` is lost: replace this member"))?
             }
             (Envelope::Switch(to), Some(from)) if to > from => {
                 if at.index > self.engine_index && to <= M::VERSION_MAX {
+                    self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
                     self.machine.upgrade(at)?;
                 }
-                self.view.state().has_switched = true;
+                self.view.state().switched_at = Some(at.index);
                 self.set_version(at, to)?;
             }
-            (Envelope::Begin(_) | Envelope::Switch(_), Some(_)) => {}
+            (Envelope::Switch(_), Some(_)) => {}
             (Envelope::Open { owner }, Some(_)) => {
                 return Ok(Outcome::Opened(self.record.open(owner, at)).before(&[]));
             }
@@ -266,8 +276,6 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
-        self.unrecorded_bytes += self.file.as_ref().map_or(0, RecordFile::staged_bytes);
-        self.file.iter_mut().try_for_each(RecordFile::write_outputs)?;
         if applied.index > self.engine_index {
             self.machine.flush(applied)?;
         }
@@ -277,7 +285,11 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn staged_bytes(&self) -> u64 {
-        self.machine.staged_bytes() + self.file.as_ref().map_or(0, RecordFile::staged_bytes)
+        self.machine.staged_bytes()
+    }
+
+    fn replays_to(&self) -> LogIndex {
+        self.engine_index
     }
 
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
@@ -288,7 +300,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         let next = (self.flushed.max(self.engine_index), 0);
         let (since, value) = std::mem::replace(&mut self.outputs, next);
-        let version = crc32c::crc32c(&since.get().to_be_bytes());
+        let version = OF_OUTPUTS.start + (crc32c::crc32c(&since.get().to_be_bytes()) >> 2);
         let own =
             if self.flushed < self.engine_index { None } else { self.machine.state_digest()? };
         Ok(own.or(Some(StateDigest { version, value })))
@@ -334,6 +346,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
             (head, encoded) = (Bytes::new(), decoded::<M>(&read(length)?)?);
             self.create_file()?;
         }
+        self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
         // After a crash from here on, the file is behind the log, and the start restores the snapshot again.
         self.machine.restore(applied, &mut Prefixed(head, source))?;
         self.engine_index = LogIndex::ZERO;

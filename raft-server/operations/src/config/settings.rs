@@ -270,7 +270,8 @@ settings! {
         /// has full access. With roles, a certificate has the permissions of all roles that list its name. Each role is
         /// a `[[roles]]` table with the keys `clients` (certificate names, or `*` for all), `read` and `write` (key
         /// prefixes; the empty prefix matches all keys), and `administer` (a boolean). In a flag or variable, write
-        /// `[{clients = ["web"], read = ["app/"]}]`. Use the same roles on every node.
+        /// `[{clients = ["web"], read = ["app/"]}]`. Use the same roles on every node. A typed service has the booleans `query`
+        /// and `command` in place of `read` and `write`.
         roles: Roles, "RAFT_SERVER_ROLES", Roles, text("all clients have full access"), "-";
     }
     "Raft" {

@@ -1,0 +1,258 @@
+//! A typed state machine as a service, through its client port and its routes.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::time::Duration;
+
+use raft_core::{ClusterId, NodeId};
+use raft_server::certificates::{Authority, Validity};
+use raft_server::loopback_ports::LoopbackPorts;
+use raft_server::service::config::{self, Config, ConfigError, ProgramKind};
+use raft_server::service::{
+    Action, Client, ClientConfig, Error, Running, Service, Surroundings, TlsFiles, TlsIdentity,
+    TypedClient,
+};
+use raft_server::typed::{InMemory, RequestTypes, TypedMachine};
+use raft_transport_quic::tls::PeerIdentity;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const CLUSTER: ClusterId = ClusterId(7);
+
+#[derive(Serialize, Deserialize)]
+struct Sum(usize);
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Add(usize),
+    Nested(Box<Self>),
+}
+
+impl TypedMachine for Sum {
+    type Command = Command;
+    type Output = usize;
+    type Query = usize;
+    type Answer = String;
+
+    fn execute(&mut self, command: Command) -> usize {
+        self.0 += if let Command::Add(number) = command { number } else { 0 };
+        self.0
+    }
+
+    fn answer(&self, divisor: usize) -> String {
+        "x".repeat(self.0 / divisor)
+    }
+}
+
+/// A client that sends any bytes as a command.
+struct Raw(Vec<u8>);
+
+impl Serialize for Raw {
+    fn serialize<S: serde::Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        use serde::ser::SerializeTuple;
+        let mut tuple = out.serialize_tuple(0)?;
+        self.0.iter().try_for_each(|byte| tuple.serialize_element(byte))?;
+        tuple.end()
+    }
+}
+
+impl<'a> Deserialize<'a> for Raw {
+    fn deserialize<D: serde::Deserializer<'a>>(input: D) -> Result<Self, D::Error> {
+        Vec::deserialize(input).map(Self)
+    }
+}
+
+impl RequestTypes for Raw {
+    type Command = Self;
+    type Output = usize;
+    type Query = ();
+    type Answer = ();
+}
+
+fn service() -> Service<InMemory<Sum>> {
+    Service::new(|_| Ok(InMemory(Sum(0))))
+}
+
+/// The files and ports of a cluster of one node.
+struct Site {
+    directory: tempfile::TempDir,
+    authority: Authority,
+    ports: LoopbackPorts,
+}
+
+impl Site {
+    fn new() -> Self {
+        let (directory, authority) =
+            (tempfile::tempdir().unwrap(), Authority::new("test").unwrap());
+        std::fs::write(directory.path().join("ca.pem"), authority.certificate_pem()).unwrap();
+        let site = Self { directory, authority, ports: LoopbackPorts::reserve(2, 1).unwrap() };
+        site.issue("node", &PeerIdentity::Node { cluster: CLUSTER, node: NodeId(1) });
+        site
+    }
+
+    fn issue(&self, name: &str, holder: &PeerIdentity) -> TlsFiles {
+        let [ca, certificate, key] = ["ca.pem", &format!("{name}.pem"), &format!("{name}.key")]
+            .map(|it| self.directory.path().join(it));
+        self.authority
+            .issue(holder, Validity::ten_years())
+            .unwrap()
+            .write(&certificate, &key)
+            .unwrap();
+        TlsFiles { ca, certificate, key }
+    }
+
+    fn config(&self, kind: ProgramKind, further: &str) -> Result<Config, ConfigError> {
+        let (udp, path) =
+            (Vec::from_iter(self.ports.udp()), self.directory.path().join("node.toml"));
+        let text = format!(
+            "cluster_id = '{CLUSTER}'\nnode_id = 1\ndata_dir = 'data'\nbootstrap = true\nlisten_http = 'off'\n\
+             tls_ca = 'ca.pem'\ntls_certificate = 'node.pem'\ntls_key = 'node.key'\nshutdown_grace = '60s'\n\
+             members = [{{ id = 1, peer = '{}', client = '{}' }}]\n{further}",
+            udp[0], udp[1]
+        );
+        std::fs::write(&path, text).unwrap();
+        Ok(config::load_for(kind, Default::default(), Some(&path))?.0)
+    }
+
+    async fn start(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
+        service
+            .start(self.config(ProgramKind::Typed, further).unwrap(), Surroundings::default())
+            .await
+            .unwrap()
+    }
+
+    fn address(&self) -> String {
+        self.ports.udp().nth(1).unwrap().to_string()
+    }
+
+    fn client<M: RequestTypes>(&self, name: &str) -> TypedClient<M> {
+        let files = self.issue(name, &PeerIdentity::Client { cluster: CLUSTER, name: name.into() });
+        let mut config =
+            ClientConfig::new(vec![self.address()], TlsIdentity::load(&files).unwrap());
+        config.timeout = Duration::from_secs(60);
+        TypedClient::new(Client::new(config).unwrap())
+    }
+}
+
+#[track_caller]
+fn refused<T: std::fmt::Debug>(result: Result<T, Error>, text: &str) {
+    assert!(
+        matches!(&result, Err(Error::Invalid { reason }) if reason.contains(text)),
+        "{result:?}"
+    );
+}
+
+#[tokio::test]
+async fn bad_requests_fail_alone_and_never_reach_the_log() {
+    let site = Site::new();
+    let running = site.start(service(), "").await;
+    let (sum, raw) = (site.client::<Sum>("web"), site.client::<Raw>("web"));
+    assert_eq!(raw.propose(&Raw(vec![1, 1, 0, 5])).await.unwrap(), 0);
+    let proposals = running.node.status().await.counters.proposals;
+    refused(raw.propose(&Raw(vec![9])).await, "cannot decode");
+    refused(raw.propose(&Raw(vec![0, 1, 1])).await, "further bytes");
+    refused(raw.propose(&Raw(vec![1; 500_000])).await, "nested too deeply");
+    refused(sum.read(&0).await, "divide by zero");
+    refused(sum.client().get("key".into()).await, "no key-value server");
+    assert_eq!(running.node.status().await.counters.proposals, proposals);
+    assert_eq!(sum.propose(&Command::Add(9 << 20)).await.unwrap(), 9 << 20);
+    refused(sum.read(&1).await, "too large");
+}
+
+#[tokio::test]
+async fn request_needs_its_role_and_the_consent_of_the_program() {
+    let (site, roles) = (Site::new(), ["query", "command", "administer"]);
+    let service = service().authorize(|caller, action| match action {
+        Action::Command(Command::Add(13))
+        | Action::Query(13)
+        | Action::Administer("compact the log") => Err(format!("not for {caller}").into()),
+        Action::Command(_) | Action::Query(_) | Action::Administer(_) => Ok(()),
+    });
+    let tables = roles.map(|it| format!("[[roles]]\nclients = ['{it}']\n{it} = true\n"));
+    let (_running, address) = (site.start(service, &tables.concat()).await, site.address());
+    for name in roles {
+        let sum = site.client::<Sum>(name);
+        let now = raft_server::kv::protocol::RecordedMoment::Now;
+        let outcomes = [
+            ("query", sum.read(&1).await.map(drop)),
+            ("command", sum.propose(&Command::Add(1)).await.map(drop)),
+            ("administer", sum.upgrade().await.map(drop)),
+            ("administer", sum.client().transfer(Some(NodeId(1))).await.map(drop)),
+            ("administer", sum.client().save_snapshot(&address).await.map(drop)),
+            ("administer", sum.client().recording(&address, now).await.map(drop)),
+        ];
+        for (right, outcome) in outcomes {
+            if right == name {
+                outcome.unwrap()
+            } else {
+                refused(outcome, &format!("lacks the right `{right}`"))
+            }
+        }
+    }
+    let [query, command, admin] = roles.map(|name| site.client::<Sum>(name));
+    refused(query.read(&13).await, "not for query");
+    refused(command.propose(&Command::Add(13)).await, "not for command");
+    refused(admin.client().compact_log(&address).await, "not for administer");
+}
+
+#[tokio::test]
+async fn routes_in_another_server_have_the_metric_of_every_alert() {
+    let (site, (sender, mut routes)) = (Site::new(), tokio::sync::mpsc::unbounded_channel());
+    let service =
+        service().task(move |it| std::future::ready(sender.send(it.routes).map_err(Into::into)));
+    let running = site.start(service, "limit_connection_response_bytes = '256KiB'").await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let server = axum::Router::new().nest("/raft", routes.recv().await.unwrap());
+    tokio::spawn(async { axum::serve(listener, server).await });
+
+    let sum = site.client::<Sum>("web");
+    sum.propose(&Command::Add(200 << 10)).await.unwrap();
+    futures_util::future::try_join_all((0..20).map(|_| sum.read(&1))).await.unwrap();
+    let mut page = String::new();
+    stream.write_all(b"GET /raft/metrics HTTP/1.0\r\n\r\n").await.unwrap();
+    stream.read_to_string(&mut page).await.unwrap();
+    assert!(page.contains("\nraft_client_response_bytes_peak 204803\n"), "{page}");
+    let alerts = include_str!("../monitoring/alerts.yml").split([' ', '(', '\n']);
+    let names: Vec<_> =
+        alerts.filter_map(|it| Some(it.split_once("{job")?.0)).filter(|it| *it != "up").collect();
+    assert!(
+        names.len() > 20 && names.iter().all(|it| page.contains(&format!("\n{it}"))),
+        "{names:?}\n{page}"
+    );
+
+    let status = running.node.status().await;
+    assert!(raft_server::metrics::text(&status).contains("\nraft_tls_certificate_expiry"));
+    assert_eq!(serde_json::to_value(&status).unwrap()["counters"]["voters_connected"], 1);
+    let error = running.node.transfer_leadership(Some(NodeId(9))).await.unwrap_err();
+    assert_eq!(error, serde_json::from_value(serde_json::json!(error)).unwrap());
+}
+
+#[tokio::test]
+async fn service_and_key_value_server_refuse_what_belongs_to_the_other() {
+    let (typed, keys) = (Site::new(), Site::new());
+    for (kind, line, text) in [
+        (ProgramKind::Typed, "quota_bytes = 1", "quota_bytes"),
+        (ProgramKind::Typed, "roles = [{ clients = ['a'], read = [''] }]", "only `query`"),
+        (ProgramKind::KeyValue, "roles = [{ clients = ['a'], query = true }]", "only `read`"),
+    ] {
+        assert!(typed.config(kind, line).unwrap_err().to_string().contains(text));
+    }
+    let start = |site: &Site| {
+        raft_server_daemon::start(
+            site.config(ProgramKind::KeyValue, "").unwrap(),
+            Default::default(),
+        )
+    };
+    let server = start(&keys).await.unwrap();
+    refused(keys.client::<Sum>("web").read(&1).await, "is a key-value server");
+    server.shut_down().await.unwrap();
+    typed.start(service(), "").await.shut_down().await.unwrap();
+    let config = keys.config(ProgramKind::Typed, "").unwrap();
+    for failure in [
+        start(&typed).await.unwrap_err(),
+        service().start(config, Surroundings::default()).await.unwrap_err(),
+    ] {
+        assert!(failure.to_string().contains("store/IDENTITY"), "{failure}");
+    }
+}
