@@ -122,7 +122,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::QueueLimits;
 
     /// An append with one entry that weighs `payload_bytes` and the allowance for an entry.
     fn append(payload_bytes: usize) -> Message {

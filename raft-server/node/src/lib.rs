@@ -131,8 +131,7 @@ pub use history::{
 };
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use life::{has_other_token, was_recovered_from};
-pub use mailbox::apply_waiters::PromptApply;
-pub use mailbox::queue_limits::QueueLimits;
+pub use mailbox::{PromptApply, QueueLimits};
 pub use new_cluster::NewCluster;
 pub use observation::counters::NodeCounters;
 pub use observation::divergence::{Divergence, StateDigests};

@@ -21,10 +21,7 @@ use raft_core::{
 use crate::error::StopReason;
 use crate::history::{Conflict, HistoryStatus};
 use crate::host::Host;
-use crate::mailbox::Mailbox;
-use crate::mailbox::apply_waiters::ApplyWaiters;
-use crate::mailbox::log_holds::LogHolds;
-use crate::mailbox::service_messages::ServiceMessages;
+use crate::mailbox::{ApplyWaiters, LogHolds, Mailbox, ServiceMessages};
 use crate::managed::view::ManagedView;
 use crate::observation::counters::Counters;
 use crate::observation::divergence::{Divergence, StateDigests};

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use raft_server_operations::certificates::identity;
-use raft_server_operations::certificates::trust::TrustFiles;
+use raft_server_operations::certificates::{TrustFiles, identity};
 use raft_server_operations::config::{Config, Warning};
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server;

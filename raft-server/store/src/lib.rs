@@ -83,7 +83,7 @@ pub use snapshot::{
     CapturedSummary, EtcdDatabase, EtcdEntry, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError,
     ExportedFile, ImportedState, ImportedSummary,
 };
-pub use storage::operation_counts::OperationCounts;
+pub use storage::OperationCounts;
 pub use tables::lease_table::LeaseTable;
 pub use tables::table_set::Tables;
 pub use tables::tokens::Tokens;

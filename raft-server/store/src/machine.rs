@@ -31,11 +31,7 @@ use crate::maintenance::threads::Maintenance;
 use crate::options::KvOptions;
 use crate::read::reader::KvReader;
 use crate::snapshot::{self, CapturedState, CheckpointFiles, Header, Origin, RestoreError};
-use crate::storage::database::Database;
-use crate::storage::directory::StoreDirectory;
-use crate::storage::identity;
-use crate::storage::shared::SharedDatabase;
-use crate::storage::sweep_order::Rank;
+use crate::storage::{Database, Rank, SharedDatabase, StoreDirectory, identity};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::machine";

@@ -21,7 +21,7 @@ use crate::etcd_types::store::command::Op;
 use crate::format::sample::SAMPLES;
 use crate::format::total::COMPLETE_KEY;
 use crate::read::reader::view;
-use crate::storage::holds::Hold;
+use crate::storage::Hold;
 use crate::test_store::TestStore;
 
 /// What each store is given to free, at least.

@@ -22,9 +22,7 @@ use crate::format::total::COMPLETE_KEY;
 use crate::maintenance::sweep::Sweep;
 use crate::options::KvOptions;
 use crate::read::reader::view;
-use crate::storage::database::{Database, Family};
-use crate::storage::directory::StoreDirectory;
-use crate::storage::sweep_order::Rank;
+use crate::storage::{Database, Family, Rank, StoreDirectory};
 use crate::test_store::IDENTITY;
 
 const KEYS: usize = 4_000;

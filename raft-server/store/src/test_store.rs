@@ -17,9 +17,7 @@ use crate::format::layout::{STATE_KEY, State, Version};
 use crate::machine::KvStateMachine;
 use crate::options::KvOptions;
 use crate::read::reader::KvReader;
-use crate::storage::database::{Database, Family};
-use crate::storage::directory::StoreDirectory;
-use crate::storage::staged::EMPTY;
+use crate::storage::{Database, EMPTY, Family, StoreDirectory};
 
 pub(crate) const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),

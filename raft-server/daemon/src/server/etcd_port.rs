@@ -5,11 +5,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::lists::Lists;
-use raft_server_operations::certificates::port_certificate::PortCertificate;
-use raft_server_operations::certificates::renewal;
-use raft_server_operations::certificates::trust::TrustFiles;
+use raft_server_operations::certificates::{
+    Certificate, Lists, PortCertificate, TrustFiles, renewal,
+};
 use raft_server_operations::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
 use raft_server_operations::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
 use raft_server_operations::process::exit::{Exit, Failure};

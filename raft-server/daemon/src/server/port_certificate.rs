@@ -4,10 +4,9 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use raft_server_node::CertificateLoader;
-use raft_server_operations::certificates::certificate::Certificate;
 use raft_server_operations::certificates::key_sizes::{self, BITS};
-use raft_server_operations::certificates::port_certificate::PortCertificate;
 use raft_server_operations::certificates::second_library::OpenSsl;
+use raft_server_operations::certificates::{Certificate, PortCertificate};
 use raft_server_operations::terminal::printable::one_line;
 use raft_transport_quic::tls::{TcpCertificate, TcpFiles, TcpLoader, TlsError};
 use tokio::sync::watch;

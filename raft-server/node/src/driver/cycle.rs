@@ -32,7 +32,7 @@ use crate::error::StopReason;
 use crate::host::yield_turn;
 use crate::hosted::Schedule;
 use crate::life::Life;
-use crate::mailbox::arrivals::{ApplierReport, Arrivals};
+use crate::mailbox::{ApplierReport, Arrivals};
 use crate::observation::counters::Counters;
 use crate::observation::event_log::EventLog;
 use crate::observation::status::Leadership;

@@ -11,8 +11,7 @@ use std::time::Duration;
 use raft_core::ports::{StateDigest, Transport};
 use raft_core::{LogId, LogIndex, Node, NodeId, Timestamp};
 
-use crate::mailbox::arrivals::{Arrivals, DeferredDigest};
-use crate::mailbox::host_message::{Digests, HostMessage};
+use crate::mailbox::{Arrivals, DeferredDigest, Digests, HostMessage};
 use crate::managed::view::OF_OUTPUTS;
 use crate::observation::divergence::Divergence;
 use crate::shared::Shared;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_core::ports::{NotSent, Transport};
 use raft_core::{LogId, Message, NodeId, Timestamp};
 
-use crate::mailbox::host_message::{FilesMessage, HostMessage};
+use crate::mailbox::{FilesMessage, HostMessage};
 
 /// After this time a follower counts as one that declines. Release 0.1.1 drops the question.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);

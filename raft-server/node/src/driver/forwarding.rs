@@ -17,11 +17,10 @@ use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use super::quorum_guard::{Held, QuorumGuard};
 use crate::error::{ChangeMembershipError, TransferError};
-use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
-use crate::mailbox::queue_limits::busy;
-use crate::mailbox::request::{QueuedLeaderRequest, QueuedMembershipChange, QueuedTransfer};
-use crate::mailbox::service_messages::ServiceMessages;
+use crate::mailbox::{
+    Arrivals, ForwardId, HostMessage, LeaderRequest, LeaderResponse, QueuedLeaderRequest,
+    QueuedMembershipChange, QueuedTransfer, ServiceMessages, busy,
+};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::driver::forwarding";

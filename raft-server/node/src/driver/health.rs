@@ -12,8 +12,7 @@ use raft_core::{Body, DeclineReason, Input, Message, NodeId, RoleKind, Rpc, Time
 
 use super::cycle::Driver;
 use super::health_watch::GivingWay;
-use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::host_message::{HealthMessage, HostMessage};
+use crate::mailbox::{Arrivals, HealthMessage, HostMessage};
 use crate::observation::health::Health;
 
 /// The name by which log filters select this file.

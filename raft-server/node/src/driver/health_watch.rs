@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_core::{Node, NodeId, Timestamp};
 
-use crate::mailbox::host_message::HealthMessage;
+use crate::mailbox::HealthMessage;
 use crate::observation::health::Health;
 
 /// The health of this node, and what it knows of the health of the others.

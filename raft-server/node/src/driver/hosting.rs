@@ -6,7 +6,7 @@ use raft_core::{Body, Input, Message, NodeId};
 
 use super::cycle::Driver;
 use crate::hosted::{Doorbell, Occasion, StartSchedule, Turn};
-use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::Arrivals;
 
 impl Driver {
     /// Leaves the ticks to the host of the node, if it has one.

@@ -7,7 +7,7 @@ use raft_core::recording::{Cause, Label, Recording};
 use raft_core::{Node, NodeId, Term, Timestamp};
 
 use crate::error::StopReason;
-use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::Arrivals;
 use crate::recordings::Keeper;
 
 /// A file includes this much time after its incident.

@@ -9,8 +9,7 @@ use super::cycle::Driver;
 use super::surroundings::surroundings;
 use crate::error::StopReason;
 use crate::life::Surroundings;
-use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::request::QueuedMembershipChange;
+use crate::mailbox::{Arrivals, QueuedMembershipChange};
 
 /// For so many election timeouts requests wait for the identity of a history. Later ones are refused.
 const WAITING_TIMEOUTS: u32 = 4;

@@ -8,8 +8,7 @@ use std::mem;
 
 use raft_core::{LogIndex, Node, RoleKind, Timestamp};
 
-use crate::mailbox::queue_limits::QueueLimits;
-use crate::mailbox::request::QueuedProposal;
+use crate::mailbox::{QueueLimits, QueuedProposal};
 
 /// With this many bytes of commands the cost of a batch is small beside that of its bytes.
 const BYTES_MAX: u64 = 256 << 10;

@@ -14,11 +14,9 @@ use rustc_hash::FxHashMap;
 use super::ages::Ages;
 use crate::consistency::{AppliedCommand, Freshness, ReadOutput};
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
-use crate::mailbox::arrivals::ApplierReport;
-use crate::mailbox::queue_limits::{QueueLimits, busy};
-use crate::mailbox::request::{
-    MembershipChangeSender, ProposalSender, QueuedMembershipChange, QueuedProposal, QueuedRead,
-    QueuedTransfer, ReadSender, TransferSender,
+use crate::mailbox::{
+    ApplierReport, MembershipChangeSender, ProposalSender, QueueLimits, QueuedMembershipChange,
+    QueuedProposal, QueuedRead, QueuedTransfer, ReadSender, TransferSender, busy,
 };
 use crate::observation::counters::Counters;
 

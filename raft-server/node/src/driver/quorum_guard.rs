@@ -15,9 +15,10 @@ use raft_core::{
 };
 
 use crate::error::{ChangeMembershipError, QuorumAtRisk};
-use crate::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
-use crate::mailbox::queue_limits::busy;
-use crate::mailbox::request::{QueuedLeaderRequest, QueuedMembershipChange};
+use crate::mailbox::{
+    ForwardId, HostMessage, LeaderRequest, LeaderResponse, QueuedLeaderRequest,
+    QueuedMembershipChange, busy,
+};
 
 /// The voters have this time to respond, and an election timeout of at most so many heartbeats.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);

@@ -7,9 +7,7 @@ use super::handover::Next;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
 use crate::error::{ProposeError, ReadError, StreamError};
-use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::queue_limits::busy;
-use crate::mailbox::request::{EntriesRequest, QueuedRead};
+use crate::mailbox::{Arrivals, EntriesRequest, QueuedRead, busy};
 use crate::threads::log_reader::ReadTask;
 
 impl Driver {

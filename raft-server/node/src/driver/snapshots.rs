@@ -12,9 +12,9 @@ use raft_core::{
 use super::files_questions::FilesQuestions;
 use crate::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
 use crate::host::Host;
-use crate::mailbox::Mailbox;
-use crate::mailbox::host_message::{FilesMessage, HostMessage};
-use crate::mailbox::snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};
+use crate::mailbox::{
+    CompactionSender, FilesMessage, HostMessage, Mailbox, SnapshotReport, SnapshotRequest,
+};
 use crate::snapshot_error::SnapshotRequestError;
 use crate::snapshots::Snapshots;
 use crate::snapshots::life::SnapshotLife;

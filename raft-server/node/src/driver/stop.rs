@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::cycle::Driver;
 use crate::error::StopReason;
-use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::Arrivals;
 use crate::shared::PublishedStatus;
 
 /// The name by which filters of logs select these lines.

@@ -4,8 +4,7 @@ use std::mem;
 
 use raft_core::{Message, Timestamp};
 
-use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::request::{QueuedMembershipChange, QueuedProposal};
+use crate::mailbox::{Arrivals, QueuedMembershipChange, QueuedProposal};
 
 /// The requests that wait at a leader until its change of the record is committed.
 #[derive(Debug, Default)]

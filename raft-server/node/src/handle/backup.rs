@@ -11,7 +11,7 @@ use super::node_handle::NodeHandle;
 use crate::backup::error::BackupError;
 use crate::capture::CapturedState;
 use crate::consistency::Consistency;
-use crate::mailbox::snapshot_report::SnapshotRequest;
+use crate::mailbox::SnapshotRequest;
 use crate::observation::exclusion::Exclusion;
 use crate::snapshot_error::SnapshotRequestError;
 

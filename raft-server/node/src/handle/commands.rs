@@ -9,8 +9,7 @@ use tokio::sync::oneshot;
 
 use super::node_handle::NodeHandle;
 use crate::error::StreamError;
-use crate::mailbox::log_holds::LogHold;
-use crate::mailbox::request::EntriesRequest;
+use crate::mailbox::{EntriesRequest, LogHold};
 use crate::shared::Shared;
 
 /// What a stream keeps from compaction by default.

@@ -12,8 +12,7 @@ use tokio::sync::oneshot;
 use super::node_handle::NodeHandle;
 use super::retries::Attempts;
 use crate::error::ChangeMembershipError;
-use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
-use crate::mailbox::request::QueuedMembershipChange;
+use crate::mailbox::{LeaderRequest, LeaderResponse, QueuedMembershipChange};
 
 /// The change that a membership needs, none if it is as wanted, or why it cannot become so.
 type Step = Result<Option<MembershipChange>, MembershipRefusal>;

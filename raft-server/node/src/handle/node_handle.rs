@@ -15,8 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 use crate::error::{ProposeError, ReadError, StopReason, TransferError};
-use crate::mailbox::request::{AdminCommand, QueuedProposal, QueuedRead, QueuedTransfer};
-use crate::mailbox::snapshot_report::SnapshotRequest;
+use crate::mailbox::{AdminCommand, QueuedProposal, QueuedRead, QueuedTransfer, SnapshotRequest};
 use crate::observation::peer_refusals::RefusedBy;
 use crate::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 use crate::shared::Shared;

@@ -15,8 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::node_handle::{NodeHandle, UNFIT};
 use crate::consistency::{AppliedCommand, Consistency, ReadOutput};
 use crate::error::{ProposeError, ReadError, TransferError, WaitError};
-use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
-use crate::mailbox::request::QueuedLeaderRequest;
+use crate::mailbox::{LeaderRequest, LeaderResponse, QueuedLeaderRequest};
 
 /// The pauses between attempts double from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(2);

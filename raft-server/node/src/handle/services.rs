@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::NodeHandle;
 use crate::consistency::Freshness;
 use crate::error::ReadError;
-use crate::mailbox::request::QueuedRead;
+use crate::mailbox::QueuedRead;
 
 /// How often a confirmation looks at the responses of the followers.
 const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(5);

@@ -1,14 +1,29 @@
 //! Everything on its way to the driver: requests of callers, messages of peers, completions of threads.
 
-pub(crate) mod apply_waiters;
-pub(crate) mod arrivals;
-pub(crate) mod host_message;
-pub(crate) mod log_holds;
+mod apply_waiters;
+mod arrivals;
+mod host_message;
+mod log_holds;
 mod queue;
-pub(crate) mod queue_limits;
+mod queue_limits;
 mod recovered_weight;
-pub(crate) mod request;
-pub(crate) mod service_messages;
-pub(crate) mod snapshot_report;
+mod request;
+mod service_messages;
+mod snapshot_report;
 
+pub(crate) use apply_waiters::ApplyWaiters;
+pub use apply_waiters::PromptApply;
+pub(crate) use arrivals::{ApplierReport, Arrivals, DeferredDigest};
+pub(crate) use host_message::{
+    Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest, LeaderResponse,
+};
+pub(crate) use log_holds::{LogHold, LogHolds};
 pub(crate) use queue::Mailbox;
+pub use queue_limits::QueueLimits;
+pub(crate) use queue_limits::busy;
+pub(crate) use request::{
+    AdminCommand, EntriesRequest, MembershipChangeSender, ProposalSender, QueuedLeaderRequest,
+    QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer, ReadSender, TransferSender,
+};
+pub(crate) use service_messages::ServiceMessages;
+pub(crate) use snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};

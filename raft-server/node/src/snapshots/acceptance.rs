@@ -110,8 +110,7 @@ mod tests {
 
     use super::super::options::SnapshotOptions;
     use super::*;
-    use crate::mailbox::Mailbox;
-    use crate::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::{Mailbox, QueueLimits};
 
     /// A transfer that continues begins after the bytes that are checked.
     #[test]

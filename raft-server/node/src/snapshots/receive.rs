@@ -11,7 +11,7 @@ use raft_core::{Body, LogId, Message, NodeId};
 use super::acceptance::Beginning;
 use super::host::Snapshots;
 use super::reception::ReceptionGuard;
-use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::mailbox::SnapshotReport;
 use crate::observation::refused_snapshots::Offered;
 use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 
@@ -236,8 +236,7 @@ mod tests {
 
     use super::super::options::SnapshotOptions;
     use super::*;
-    use crate::mailbox::Mailbox;
-    use crate::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::{Mailbox, QueueLimits};
 
     const RESERVE_BYTES: u64 = 1 << 20;
     const SIZE_BYTES: u64 = 4 << 20;

@@ -9,7 +9,7 @@ use raft_core::ports::{
 use raft_core::{Body, LogId, Message, NodeId, SendOutcome, SnapshotSent};
 
 use super::host::Snapshots;
-use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::mailbox::SnapshotReport;
 use crate::observation::refused_snapshots::Offered;
 use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 

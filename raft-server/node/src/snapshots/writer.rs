@@ -7,7 +7,7 @@ use raft_core::{LogId, LogIndex, Membership};
 
 use super::host::Snapshots;
 use crate::capture::{Captured, Unwanted};
-use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::mailbox::SnapshotReport;
 use crate::snapshot_error::TooLittleSpace;
 
 /// The name by which log filters select this file.
@@ -149,8 +149,7 @@ mod tests {
     use super::super::options::SnapshotOptions;
     use super::*;
     use crate::capture::CapturePurpose;
-    use crate::mailbox::Mailbox;
-    use crate::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::{Mailbox, QueueLimits};
 
     #[test]
     fn captured_files_are_linked_into_the_store() {

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use raft_core::ports::{DigestSink, StateDigest, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex};
 
-use crate::mailbox::Mailbox;
-use crate::mailbox::arrivals::DeferredDigest;
+use crate::mailbox::{DeferredDigest, Mailbox};
 
 /// The index of the initial state. Its entry carries no command.
 const INITIAL: LogIndex = LogId::FIRST_STATE.index;

@@ -7,9 +7,7 @@ use raft_core::{EntriesFetched, FetchEntries, LogIndex};
 
 use super::work_queue::WorkQueue;
 use crate::error::StopReason;
-use crate::mailbox::Mailbox;
-use crate::mailbox::log_holds::LogHolds;
-use crate::mailbox::request::EntriesRequest;
+use crate::mailbox::{EntriesRequest, LogHolds, Mailbox};
 
 /// What a stream of commands reads at a time, and holds in memory.
 const STREAM_BYTES_MAX: u64 = 256 << 10;

@@ -13,7 +13,7 @@ use crate::mailbox::Mailbox;
 use crate::panic_message::panic_message;
 
 /// A queue whose consumer takes the whole content as one batch. It has no bound of its own: the
-/// limits of the core and of [`QueueLimits`](crate::mailbox::queue_limits::QueueLimits) bound its content.
+/// limits of the core and of [`QueueLimits`](crate::mailbox::QueueLimits) bound its content.
 pub(crate) struct WorkQueue<T> {
     thread: NodeThread,
     host: Host,

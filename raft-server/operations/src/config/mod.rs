@@ -34,8 +34,7 @@ pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_STREAMS_MAX, ETCD_TXN_OPERATIONS
 pub use etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};
 pub use file::{FileError, read as read_file};
 pub use list::List;
-pub use load::peer_certificate;
-pub use load::{ConfigError, load, load_for, with_defaults};
+pub use load::{ConfigError, load, load_for, peer_certificate, with_defaults};
 pub use log::{LogFilter, LogFormat, LogSettings};
 pub(crate) use log::{LogOutputs, LogPlace, LogRotation};
 pub use log_store::LogStoreKind;

@@ -11,7 +11,7 @@ use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
 use super::round_trips::RoundTrips;
-use crate::certificates::port_certificate::PortCertificate;
+use crate::certificates::PortCertificate;
 use crate::config::Member;
 use crate::overview::{EventRing, History, Observed};
 

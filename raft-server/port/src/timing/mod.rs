@@ -10,8 +10,6 @@ mod stages;
 mod trace_parent;
 
 pub use report::{MemberTimes, RequestReport, StageTime};
-pub use reporter::RequestReporter;
-pub use reporter::{TimedRequest, timed};
-pub use stages::Stage;
-pub use stages::{enter, note_entry, note_key, waited_since};
+pub use reporter::{RequestReporter, TimedRequest, timed};
+pub use stages::{Stage, enter, note_entry, note_key, waited_since};
 pub use trace_parent::TraceParent;

@@ -5,16 +5,11 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use raft_core::ClusterId;
-use raft_server_operations::certificates::certificate::{CLUSTER_UNIT, Certificate};
-use raft_server_operations::certificates::cluster_directory::ClusterDirectory;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::layout::{
-    AUTHORITY_FILE, ISSUED_DIRECTORY, KEY_FILE, REVOKED_FILE,
-};
 use raft_server_operations::certificates::lifetime::Lifetime;
-use raft_server_operations::certificates::lists::Lists;
-use raft_server_operations::certificates::revocations::Revocations;
-use raft_server_operations::certificates::{lifetime, pem};
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLUSTER_UNIT, Certificate, ClusterDirectory, Host, ISSUED_DIRECTORY, KEY_FILE,
+    Lists, REVOKED_FILE, Revocations, lifetime, pem,
+};
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::terminal::stderr::lines;
 use raft_transport_quic::tls::issuer::{Issuer, KeyPair, Template, Usage};

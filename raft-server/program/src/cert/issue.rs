@@ -4,13 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_core::{ClusterId, NodeId};
-use raft_server_operations::certificates::certificate::{Certificate, cluster_id};
-use raft_server_operations::certificates::cluster_directory::CLIENT_AUTHORITY_DIRECTORY;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use raft_server_operations::certificates::lifetime::Lifetime;
-use raft_server_operations::certificates::lists::Lists;
-use raft_server_operations::certificates::{lifetime, pem};
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLIENT_AUTHORITY_DIRECTORY, Certificate, Host, Lists, REVOKED_FILE, cluster_id,
+    lifetime, pem,
+};
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;

@@ -4,13 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::cluster_directory::ClusterDirectory;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use raft_server_operations::certificates::lifetime::Lifetime;
-use raft_server_operations::certificates::revocations::Revocations;
-use raft_server_operations::certificates::{lifetime, pem};
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, Certificate, ClusterDirectory, Host, REVOKED_FILE, Revocations, lifetime, pem,
+};
 use raft_server_operations::process::exit::{Exit, Failure};
 use rcgen::SubjectPublicKeyInfo;
 

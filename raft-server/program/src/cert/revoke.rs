@@ -5,12 +5,9 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::cluster_directory::ClusterDirectory;
-use raft_server_operations::certificates::layout::AUTHORITY_FILE;
-use raft_server_operations::certificates::lists::Lists;
-use raft_server_operations::certificates::pem;
-use raft_server_operations::certificates::revocations::Revocations;
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, Certificate, ClusterDirectory, Lists, Revocations, pem,
+};
 use raft_server_operations::process::exit::Failure;
 use raft_server_operations::terminal::printable::one_line;
 use raft_server_operations::terminal::stderr::lines;

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_server_operations::certificates::certificate::Certificate;
 use raft_server_operations::certificates::lifetime::days_left;
-use raft_server_operations::certificates::{lifetime, pem};
+use raft_server_operations::certificates::{Certificate, lifetime, pem};
 use raft_server_operations::process::exit::Failure;
 use raft_server_operations::terminal::printable::printable;
 use serde_json::{Value, json};

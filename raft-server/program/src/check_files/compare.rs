@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::pem;
+use raft_server_operations::certificates::{Certificate, pem};
 use raft_server_operations::config::{Config, Span};
 use raft_server_operations::terminal::printable::one_line;
 use raft_transport_quic::tls::PeerRules;

@@ -5,11 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use raft_core::ClusterId;
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::identity;
-use raft_server_operations::certificates::layout::REVOKED_FILE;
-use raft_server_operations::certificates::trust::TrustFiles;
+use raft_server_operations::certificates::{Certificate, Host, REVOKED_FILE, TrustFiles, identity};
 use raft_server_operations::config;
 use raft_server_operations::config::{Config, Settings};
 use raft_server_operations::process::exit::{Exit, Failure};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
-use raft_server_operations::certificates::host::Host;
+use raft_server_operations::certificates::Host;
 use raft_server_operations::certificates::lifetime::Lifetime;
 
 /// The flags that describe a new cluster. A further node has these settings from a member.

@@ -3,11 +3,11 @@
 use std::io::{IsTerminal, stderr, stdin};
 
 use raft_core::{ClusterId, NodeId};
-use raft_server_operations::certificates::cluster_directory::{
-    CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME,
-};
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use raft_server_operations::certificates::lifetime::Lifetime;
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME,
+    REVOKED_FILE,
+};
 use raft_server_operations::config;
 use raft_server_operations::config::Settings;
 use raft_server_operations::process::exit::{Cause, Exit, Failure};

@@ -3,11 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use raft_core::NodeId;
-use raft_server_operations::certificates::certificate::Certificate;
-use raft_server_operations::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
-use raft_server_operations::certificates::lists::Lists;
-use raft_server_operations::certificates::pem;
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Certificate, Lists, REVOKED_FILE, pem,
+};
 use raft_server_operations::config;
 use raft_server_operations::config::{Config, Settings};
 use raft_server_operations::process::exit::{Exit, Failure};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use raft_core::ClusterId;
-use raft_server_operations::certificates::host::Host;
+use raft_server_operations::certificates::Host;
 use raft_server_operations::config::{Config, EtcdPort, Member};
 use raft_server_protocol::program_name::PROGRAM;
 

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use raft_core::{ClusterId, MEMBERS_MAX};
-use raft_server_operations::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Host, REVOKED_FILE,
+};
 use raft_server_operations::config::{AUTO_COMPACTION_OF_NEW_CLUSTERS, Member};
 use raft_server_protocol::program_name::PROGRAM;
 

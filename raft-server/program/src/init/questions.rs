@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{BufRead, Write};
 use std::path::PathBuf;
 
-use raft_server_operations::certificates::host::Host;
+use raft_server_operations::certificates::Host;
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::terminal::printable::printable;
 

@@ -3,10 +3,9 @@
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use raft_server_operations::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
-use raft_server_operations::certificates::host::Host;
-use raft_server_operations::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
-use raft_server_operations::certificates::pem;
+use raft_server_operations::certificates::{
+    AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Host, REVOKED_FILE, pem,
+};
 use raft_server_operations::config;
 use raft_server_operations::config::{Config, List, Member, Settings, saved_text};
 use raft_server_operations::process::exit::{Exit, Failure};

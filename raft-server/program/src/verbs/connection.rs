@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use raft_server_client::ClientConfig;
-use raft_server_operations::certificates::certificate::Certificate;
+use raft_server_operations::certificates::Certificate;
 use raft_server_operations::terminal::printable::one_line;
 use raft_server_protocol::program_name::PROGRAM;
 use raft_transport_quic::tls::{TlsError, TlsLoader};

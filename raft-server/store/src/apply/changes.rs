@@ -13,8 +13,7 @@ use crate::error::ReadError;
 use crate::etcd_types::Interval;
 use crate::etcd_types::store::{Change, Changes};
 use crate::format::record_keys;
-use crate::storage::database::Database;
-use crate::storage::staged::Operation;
+use crate::storage::{Database, Operation};
 use crate::tables::table_set;
 
 /// Bytes after which the changes of a revision continue in another record.

@@ -14,8 +14,7 @@ use crate::etcd_types::LeaseId;
 use crate::format::layout::Version;
 use crate::read::budget::Budget;
 use crate::read::view::View;
-use crate::storage::operation_counts::OperationCounts;
-use crate::storage::staged::{Before, NewVersion};
+use crate::storage::{Before, NewVersion, OperationCounts};
 
 /// The operations of one command. Their changes have one revision.
 pub(super) struct Executor<'a> {

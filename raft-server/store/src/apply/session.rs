@@ -18,9 +18,7 @@ use rustc_hash::FxHashMap;
 use crate::error::ReadError;
 use crate::format::layout;
 use crate::format::layout::SessionRecord;
-use crate::storage::database::{Database, Family};
-use crate::storage::session_index;
-use crate::storage::staged::KEPT_BYTES;
+use crate::storage::{Database, Family, KEPT_BYTES, session_index};
 
 /// What the session table contains for a command before it is applied.
 pub(crate) enum Lookup {

@@ -16,10 +16,10 @@ use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::{layout, total};
 use crate::read::view::View;
-use crate::storage::database::{Database, Family};
-use crate::storage::operation_counts::OperationCounts;
-use crate::storage::session_index;
-use crate::storage::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
+use crate::storage::{
+    Before, Change, Database, Family, KEPT_BYTES, NewVersion, OperationCounts, Staged,
+    session_index,
+};
 
 /// The highest revision that is skipped: etcd's API has signed ones.
 const SKIPPED_TO_MAX: u64 = u64::MAX / 4;

@@ -10,9 +10,7 @@ use raft_server_protocol::commands::Revision;
 use crate::error::ReadError;
 use crate::etcd_types::store::change::Kind;
 use crate::read::reader;
-use crate::storage::database::Database;
-use crate::storage::holds::Hold;
-use crate::storage::tally::{Span, Tally};
+use crate::storage::{Database, Hold, Span, Tally};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::counts::counter";

@@ -20,8 +20,7 @@ use crate::format::layout::State;
 use crate::format::record_keys::{ATTACHED, LEASE, ROLE, STATUS, TABLES, USER};
 use crate::read::hash::Hash;
 use crate::read::reader::view;
-use crate::storage::database::Database;
-use crate::storage::versions::Versions;
+use crate::storage::{Database, Versions};
 use crate::tables::table_set::decode;
 
 /// The name by which log filters select this file.
@@ -200,7 +199,7 @@ mod tests {
     use crate::etcd_types::store::{Lease, Member};
     use crate::format::layout::{self, Version};
     use crate::format::record_keys;
-    use crate::storage::database::Family;
+    use crate::storage::Family;
     use crate::test_store::TestStore;
 
     fn request(store: &mut TestStore) -> Receiver<Option<StateDigest>> {

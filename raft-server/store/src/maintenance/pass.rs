@@ -11,7 +11,7 @@ use super::totals::{self, History};
 use super::versions::{self, Measured};
 use crate::error::ReadError;
 use crate::format::sample::Amount;
-use crate::storage::database::Database;
+use crate::storage::Database;
 
 /// A part is rewritten once one of so many of its bytes is released.
 const REWRITTEN_FOR_ONE_BYTE: u64 = 5;

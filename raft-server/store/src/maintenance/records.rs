@@ -14,7 +14,7 @@ use crate::error::ReadError;
 use crate::format::layout::SESSIONS;
 use crate::format::record_keys::CHANGES;
 use crate::format::sample;
-use crate::storage::database::Database;
+use crate::storage::Database;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::sweep";
@@ -132,7 +132,7 @@ mod tests {
     use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
     use super::*;
-    use crate::storage::database::Family;
+    use crate::storage::Family;
     use crate::test_store::TestDatabase;
 
     const RECORDS: u64 = 500;

@@ -6,8 +6,7 @@ use rocksdb::{ReadOptions, WriteBatch};
 use super::part::Part;
 use crate::error::ReadError;
 use crate::format::sample::{self, Amount, SAMPLES, Sample};
-use crate::storage::database::Database;
-use crate::storage::versions::Written;
+use crate::storage::{Database, Written};
 
 /// A batch is written when it has so many bytes.
 const BATCH_BYTES: usize = 1 << 20;

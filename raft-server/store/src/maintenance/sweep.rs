@@ -16,9 +16,7 @@ use super::pass::{Pass, Scope};
 use super::totals::{self, Deletions};
 use super::{records, samples};
 use crate::error::ReadError;
-use crate::storage::database::Database;
-use crate::storage::sweep_order::Rank;
-use crate::storage::sweep_state::Bounds;
+use crate::storage::{Bounds, Database, Rank};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::sweep";

@@ -7,8 +7,7 @@ use super::background::Background;
 use super::counter::Counter;
 use super::records::Records;
 use super::sweep::Sweep;
-use crate::storage::database::Database;
-use crate::storage::sweep_order::Rank;
+use crate::storage::{Database, Rank};
 
 /// The threads that work on one database. Reads below a compact revision are refused before a
 /// sweep begins, and the durable applied index rises after a flush, so nothing else depends on their

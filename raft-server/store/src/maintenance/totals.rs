@@ -10,8 +10,7 @@ use rocksdb::{ReadOptions, WriteBatch};
 use crate::error::ReadError;
 use crate::format::sample::{self, Sample};
 use crate::format::total;
-use crate::storage::database::{Database, Family};
-use crate::storage::lookup::version_at;
+use crate::storage::{Database, Family, version_at};
 
 /// What a lookup reads besides its value.
 const LOOKUP_BYTES: usize = 4 << 10;

@@ -10,8 +10,7 @@ use super::part::Part;
 use crate::error::ReadError;
 use crate::format::sample::{self, Amount};
 use crate::read::reader;
-use crate::storage::database::{Database, Family};
-use crate::storage::versions::Written;
+use crate::storage::{Database, Family, Written};
 
 /// The sizes of the versions in a part, as [`sample::stored_bytes`] counts them.
 #[derive(Clone, Copy, Default, Debug)]

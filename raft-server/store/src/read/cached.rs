@@ -9,8 +9,7 @@ use super::reader::KvReader;
 use super::view;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::{NEWEST, STATE_KEY, State};
-use crate::storage::database::{Database, Family};
-use crate::storage::lookup::Record;
+use crate::storage::{Database, Family, Record};
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not
 /// contain it.

@@ -8,7 +8,7 @@ use raft_server_protocol::commands::Revision;
 use crate::error::ReadError;
 use crate::etcd_types::Interval;
 use crate::etcd_types::store::change::Kind;
-use crate::storage::database::Database;
+use crate::storage::Database;
 
 /// So many changes are read for a count in any case.
 const CHANGES_MIN: u64 = 20_000;

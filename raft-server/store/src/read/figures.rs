@@ -5,8 +5,7 @@ use rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 
 use super::reader::KvReader;
 use crate::format::layout::{SESSIONS, VERSIONS};
-use crate::storage::database::Database;
-use crate::storage::operation_counts::OperationCounts;
+use crate::storage::{Database, OperationCounts};
 
 /// The size and the revisions of a store at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -4,7 +4,7 @@ use raft_server_protocol::commands::Revision;
 
 use crate::error::ReadError;
 use crate::format::layout::Version;
-use crate::storage::versions::{Versions, Written};
+use crate::storage::{Versions, Written};
 
 /// CRC-32C over every version that existed at some revision from `oldest` to `newest`, in the order
 /// of keys, the newest version of a key first. It does not depend on when commands were flushed or

@@ -17,8 +17,7 @@ use crate::etcd_types::etcd::{Event, KeyValue};
 use crate::etcd_types::store::Change;
 use crate::etcd_types::store::change::Kind;
 use crate::format::layout::Version;
-use crate::storage::database::Database;
-use crate::storage::holds::Hold;
+use crate::storage::{Database, Hold};
 
 /// What one read of the history before the index returns, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;

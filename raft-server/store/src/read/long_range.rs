@@ -9,8 +9,7 @@ use super::scan::Scan;
 use super::view::Collector;
 use super::work::Work;
 use crate::error::{OperationError, ReadError};
-use crate::storage::database::Database;
-use crate::storage::holds::Hold;
+use crate::storage::{Database, Hold};
 
 /// A range that is read in part. It does not keep the store open.
 #[derive(Debug)]

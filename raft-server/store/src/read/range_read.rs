@@ -14,8 +14,7 @@ use super::work::Work;
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse};
 use crate::etcd_types::{Interval, header_at, key_range, revision_of};
-use crate::storage::database::Database;
-use crate::storage::lookup::Record;
+use crate::storage::{Database, Record};
 
 /// The memory of one part of a response, approximately.
 const PART_BYTES: usize = if cfg!(test) { 8 << 10 } else { 2 << 20 };

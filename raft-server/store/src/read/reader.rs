@@ -12,11 +12,7 @@ use tokio::sync::watch;
 use super::hash;
 use super::view::View;
 use crate::error::{OperationError, ReadError};
-use crate::storage::database::Database;
-use crate::storage::operation_counts::OperationCounts;
-use crate::storage::shared::SharedDatabase;
-use crate::storage::staged::EMPTY;
-use crate::storage::sweep_order::Rank;
+use crate::storage::{Database, EMPTY, OperationCounts, Rank, SharedDatabase};
 use crate::tables::table_set::Tables;
 
 /// Reads what was flushed, on any thread, while commands are applied.

@@ -16,8 +16,7 @@ use super::work::Work;
 use crate::error::{OperationError, ReadError};
 use crate::etcd_types::Interval;
 use crate::format::layout::Version;
-use crate::storage::database::Database;
-use crate::storage::holds::Hold;
+use crate::storage::{Database, Hold};
 
 /// So many keys are counted one by one before the counted index is used.
 const COUNTED_KEYS_MIN: u64 = 64;

@@ -12,11 +12,7 @@ use super::budget::Budget;
 use super::selector::Selector;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::{Head, NEWEST, Version};
-use crate::storage::cursor::Cursor;
-use crate::storage::database::{Database, Family};
-use crate::storage::lookup::{Record, version_at};
-use crate::storage::staged::Newest;
-use crate::storage::versions::{Versions, Written};
+use crate::storage::{Cursor, Database, Family, Newest, Record, Versions, Written, version_at};
 
 /// A state of the store: what is on disk (as of a snapshot), and what is staged above it. Reads of a
 /// past revision do not consider what is staged: the caller writes it before.

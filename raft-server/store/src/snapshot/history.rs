@@ -14,8 +14,7 @@ use super::records::Records;
 use super::version_key;
 use crate::error::ReadError;
 use crate::format::layout;
-use crate::storage::lookup::version_at;
-use crate::storage::versions::{Versions, Written};
+use crate::storage::{Versions, Written, version_at};
 
 /// Where the next version is.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -14,9 +14,7 @@ use crate::error::ReadError;
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::record_keys;
 use crate::format::record_keys::{CHANGES, TABLES};
-use crate::storage::database::{Database, Family};
-use crate::storage::directory::OwnedDirectory;
-use crate::storage::tuning;
+use crate::storage::{Database, Family, OwnedDirectory, tuning};
 
 /// Memory for blocks of the checkpoint. Each block is read once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;

@@ -1,20 +1,33 @@
 //! The RocksDB database, its directories, and what stands between it and a read: staged changes, caches, cursors.
 
 pub(crate) mod change_blocks;
-pub(crate) mod cursor;
-pub(crate) mod database;
-pub(crate) mod directory;
-pub(crate) mod holds;
+mod cursor;
+mod database;
+mod directory;
+mod holds;
 pub(crate) mod identity;
-pub(crate) mod lookup;
+mod lookup;
 mod open_files;
-pub(crate) mod operation_counts;
+mod operation_counts;
 pub(crate) mod recent;
 pub(crate) mod session_index;
-pub(crate) mod shared;
-pub(crate) mod staged;
-pub(crate) mod sweep_order;
-pub(crate) mod sweep_state;
-pub(crate) mod tally;
+mod shared;
+mod staged;
+mod sweep_order;
+mod sweep_state;
+mod tally;
 pub(crate) mod tuning;
-pub(crate) mod versions;
+mod versions;
+
+pub(crate) use cursor::Cursor;
+pub(crate) use database::{Database, Family};
+pub(crate) use directory::{OwnedDirectory, StoreDirectory};
+pub(crate) use holds::Hold;
+pub(crate) use lookup::{Record, version_at};
+pub use operation_counts::OperationCounts;
+pub(crate) use shared::SharedDatabase;
+pub(crate) use staged::{Before, Change, EMPTY, KEPT_BYTES, NewVersion, Newest, Operation, Staged};
+pub(crate) use sweep_order::Rank;
+pub(crate) use sweep_state::Bounds;
+pub(crate) use tally::{Span, Tally};
+pub(crate) use versions::{Versions, Written};

@@ -28,8 +28,7 @@ use super::layers::built_on;
 use super::read_threads::ReadKind;
 use super::room::Room;
 use super::write_path::WritePath;
-use raft_server_port::budgets::Charge;
-use raft_server_port::budgets::{Budget, Fit, Share};
+use raft_server_port::budgets::{Budget, Charge, Fit, Share};
 use raft_server_port::timing::{self, Stage};
 
 /// Admits the commands of one runtime.

@@ -21,8 +21,7 @@ use self::batches::ProposalBatches;
 use super::layers::built_on;
 use super::local::Local;
 use super::replica::attempts::{PAUSE, error_of, is_passing};
-use raft_server_port::budgets::{LARGE_BYTES, LargeCommands};
-use raft_server_port::budgets::{note_queued, while_moving};
+use raft_server_port::budgets::{LARGE_BYTES, LargeCommands, note_queued, while_moving};
 use raft_server_port::timing::{self, Stage};
 
 /// The range from which the pause after an unknown outcome is drawn, in milliseconds.

@@ -13,7 +13,7 @@ use crate::etcd_types::store::{Expire, Lease};
 use crate::etcd_types::{Code, Error, LeaseId};
 use crate::format::record_keys;
 use crate::format::record_keys::LEASE;
-use crate::storage::staged::Before;
+use crate::storage::Before;
 
 /// The most keys that one command deletes for leases. A lease with more ends in several revisions, so that other
 /// commands are applied in between. A part of the rules of version 3.

@@ -23,7 +23,7 @@ use crate::read::reader;
 use crate::read::reader::KvReader;
 use crate::read::selection::Selection;
 use crate::read::view::View;
-use crate::storage::database::Database;
+use crate::storage::Database;
 
 /// The operations that a transaction runs. All comparisons, nested ones too, see the state before it.
 pub(super) struct Path<'a> {

@@ -23,8 +23,7 @@ use crate::format::record_keys;
 use crate::format::record_keys::{LEASE, ROLE, STATUS, USER};
 use crate::read::reader;
 use crate::snapshot::history::{check, is_part, uncached};
-use crate::storage::database::Database;
-use crate::storage::directory::OwnedDirectory;
+use crate::storage::{Database, OwnedDirectory};
 use crate::tables::table_set;
 use crate::{HeldStore, KvReader, ReadError, Waiting};
 

@@ -19,9 +19,7 @@ use crate::etcd_types::store::Changes;
 use crate::format::layout::{DamagedRecord, SessionRecord, State, VERSIONS, Version};
 use crate::format::{layout, record_keys};
 use crate::options::KvOptions;
-use crate::storage::database::{Database, Family};
-use crate::storage::directory::OwnedDirectory;
-use crate::storage::session_index;
+use crate::storage::{Database, Family, OwnedDirectory, session_index};
 use crate::tables::table_set;
 use crate::tables::table_set::Tables;
 

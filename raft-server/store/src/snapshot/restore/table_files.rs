@@ -12,8 +12,7 @@ use rocksdb::{
 
 use crate::error::ReadError;
 use crate::format::layout;
-use crate::storage::database::{Database, Family};
-use crate::storage::tuning;
+use crate::storage::{Database, Family, tuning};
 
 /// The size of a file.
 const FILE_BYTES: u64 = 32 << 20;
