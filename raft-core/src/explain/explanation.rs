@@ -44,13 +44,7 @@ impl Explanation {
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let role = match self.role {
-            RoleKind::Follower => "follower",
-            RoleKind::PreCandidate => "pre-candidate",
-            RoleKind::Candidate => "candidate",
-            RoleKind::Leader => "leader",
-        };
-        write!(f, "node {}: {role} in term {}", self.node, self.term)?;
+        write!(f, "node {}: {} in term {}", self.node, self.role, self.term)?;
         match self.leader {
             Some(leader) if leader == self.node => {}
             Some(leader) => write!(f, ", node {leader} leads")?,

@@ -165,7 +165,10 @@ pub fn create(directory: &Path) -> Result<(), DirectoryError> {
 }
 
 /// Adds the operation and the file to an error of the operating system.
-fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DirectoryError {
+pub(crate) fn io_error(
+    action: &'static str,
+    path: &Path,
+) -> impl FnOnce(io::Error) -> DirectoryError {
     let path = path.to_owned();
     move |source| DirectoryError::Io { action, path, source }
 }

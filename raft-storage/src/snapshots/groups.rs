@@ -9,11 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use raft_core::ports::{SnapshotError, SnapshotStore};
 use raft_core::{GroupId, Identity, Incarnation};
 
-use super::open::io_error;
 use super::{
     FileKind, FileSnapshotStore, Presence, Shared, failed, files_in, lock, sync_directory,
 };
-use crate::data_directory::{DirectoryLock, Stage};
+use crate::data_directory::{DirectoryLock, Stage, io_error};
 use crate::error::OpenError;
 use crate::removals::Removals;
 use crate::snapshot_stores::SnapshotStores;

@@ -14,7 +14,7 @@ use super::format::{FileStart, Files, FormatError, Header, TRAILER_BYTES};
 use super::{
     Contents, FileKind, FileSnapshotStore, Presence, Shared, file_name, file_sets, files_in,
 };
-use crate::data_directory::{DirectoryError, DirectoryLock, Stage};
+use crate::data_directory::{DirectoryError, DirectoryLock, Stage, io_error};
 use crate::error::OpenError;
 use crate::removals::{Removals, STEP_BYTES};
 use crate::store_directory::StoreDirectory;
@@ -194,12 +194,4 @@ pub(super) fn read_ends(
 fn remove(path: &Path, removals: &Removals) -> Result<(), DirectoryError> {
     tracing::info!(path = %path.display(), "removing an incomplete snapshot");
     removals.remove(path).map_err(io_error("remove", path))
-}
-
-pub(super) fn io_error(
-    action: &'static str,
-    path: &Path,
-) -> impl FnOnce(std::io::Error) -> DirectoryError + use<> {
-    let path = path.to_owned();
-    move |source| DirectoryError::Io { action, path, source }
 }

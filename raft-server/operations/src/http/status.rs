@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use raft_core::ports::SnapshotMetadata;
 use raft_core::{
-    Incarnation, MemberInfo, Membership, NodeId, Participation, Priority, ProgressKind, RoleKind,
+    Incarnation, MemberInfo, Membership, NodeId, Participation, Priority, ProgressKind,
     SnapshotProgress, SnapshotStage,
 };
 use raft_server_node::TransferProgress;
 use raft_server_protocol::settings::{ReplicatedSetting, settings as replicated_settings};
 use raft_server_protocol::space::SpaceReport;
-use raft_server_protocol::wire::PROTOCOL_VERSION;
+use raft_server_protocol::wire::{PROTOCOL_VERSION, Role};
 use raft_transport_quic::PeerStatus;
 use serde::Serialize;
 
@@ -177,7 +177,7 @@ pub(super) async fn view(watched: &Watched) -> View {
         uptime_seconds: about.started.elapsed().as_secs(),
         data_dir: about.data_dir.clone(),
         certificate_expires_unix: unix_seconds(about.first_expiry()),
-        role: role_name(raft.role),
+        role: Role::from(raft.role).name(),
         term: raft.term.get(),
         leader: raft.leader.map(NodeId::get),
         stopped: status.stopped.as_ref().map(ToString::to_string),
@@ -223,15 +223,6 @@ pub(super) async fn view(watched: &Watched) -> View {
 const fn space(report: SpaceReport) -> Space {
     let SpaceReport { free_bytes, reserve_bytes, level, refused } = report;
     Space { free_bytes, reserve_bytes, level: level.name(), refused }
-}
-
-const fn role_name(role: RoleKind) -> &'static str {
-    match role {
-        RoleKind::Follower => "follower",
-        RoleKind::PreCandidate => "pre-candidate",
-        RoleKind::Candidate => "candidate",
-        RoleKind::Leader => "leader",
-    }
 }
 
 fn membership(raft: &raft_core::Status) -> Members {

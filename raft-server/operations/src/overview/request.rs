@@ -6,9 +6,7 @@ use std::time::{Duration, SystemTime};
 use raft_core::NodeId;
 use raft_server_client::{Client, Error};
 use raft_server_protocol::space::SpaceLevel;
-use raft_server_protocol::wire::{
-    FollowerReport, MembershipMember, Role, StatusReport, TransferReport,
-};
+use raft_server_protocol::wire::{FollowerReport, MembershipMember, StatusReport, TransferReport};
 use tokio::time::{Instant, timeout};
 
 use super::node::{
@@ -110,12 +108,6 @@ async fn from_older_requests(client: &Client, address: &str) -> Result<NodeOverv
 
 fn from_status(status: StatusReport) -> NodeOverview {
     let node = status.node.get();
-    let role = match status.role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-    };
     let transfer = |&TransferReport { peer, sends, bytes, size_bytes, .. }: &TransferReport| {
         let (from, to) = if sends { (node, peer.get()) } else { (peer.get(), node) };
         Transfer { from, to, bytes, size_bytes }
@@ -130,7 +122,7 @@ fn from_status(status: StatusReport) -> NodeOverview {
         cluster: status.cluster.to_string(),
         node,
         release: status.release,
-        role: role.to_owned(),
+        role: status.role.name().to_owned(),
         term: status.term.get(),
         leader: status.leader.map(NodeId::get),
         problem: status.problem,

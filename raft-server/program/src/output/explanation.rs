@@ -6,8 +6,6 @@ use raft_server_operations::terminal::printable::printable;
 use raft_server_protocol::wire::{ExplanationReport, FindingReport};
 use serde_json::{Value, json};
 
-use super::text::role;
-
 /// The explanation of each endpoint, or why there is none.
 type Reports = [(String, Result<ExplanationReport, String>)];
 
@@ -18,7 +16,7 @@ pub(super) fn text(reports: &Reports) -> String {
         match report {
             Ok(report) => {
                 let ExplanationReport { node, term, .. } = report;
-                let (role, endpoint) = (role(report.role), printable(endpoint));
+                let (role, endpoint) = (report.role.name(), printable(endpoint));
                 let leader = match report.leader {
                     Some(leader) if leader == *node => String::new(),
                     Some(leader) => format!(", node {leader} leads"),
@@ -48,7 +46,7 @@ pub(super) fn json(reports: &Reports) -> Value {
             json!({
                 "endpoint": endpoint,
                 "node": report.node.get(),
-                "role": role(report.role),
+                "role": report.role.name(),
                 "term": report.term.get(),
                 "leader": report.leader.map(|leader| leader.get()),
                 "findings": report.findings.iter().map(finding).collect::<Vec<Value>>(),

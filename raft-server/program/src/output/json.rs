@@ -8,8 +8,6 @@ use raft_server_protocol::wire::{
 };
 use serde_json::{Value, json};
 
-use super::text::role;
-
 pub(super) fn snapshot(metadata: &SnapshotMetadata) -> Value {
     let SnapshotMetadata { last, membership: (index, membership), size_bytes, checksum } = metadata;
     let voters: Vec<u64> = membership.voters.iter().map(|node| node.get()).collect();
@@ -32,7 +30,7 @@ pub(super) fn status(endpoint: &str, report: &StatusReport) -> Value {
         "release": report.release,
         "cluster": report.cluster.to_string(),
         "node": report.node.get(),
-        "role": role(report.role),
+        "role": report.role.name(),
         "term": report.term.get(),
         "leader": report.leader.map(|leader| leader.get()),
         "first_index": report.first_index.get(),

@@ -7,18 +7,9 @@ use raft_core::{NodeId, ReadableBytes};
 use raft_server_node::{TransferDirection, TransferProgress};
 use raft_server_operations::terminal::printable::printable;
 use raft_server_protocol::wire::{
-    MembershipMember, MembershipReport, Role, StatusReport, TransferReport,
+    MembershipMember, MembershipReport, StatusReport, TransferReport,
 };
 use serde_json::Value;
-
-pub(super) const fn role(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-    }
-}
 
 /// One line about a saved snapshot.
 pub(super) fn saved(path: &Path, metadata: &SnapshotMetadata) -> String {
@@ -63,7 +54,7 @@ pub(super) fn status_table(reports: &[(String, Result<StatusReport, String>)]) -
         match report {
             Ok(report) => row.extend([
                 report.node.to_string(),
-                role(report.role).to_owned(),
+                report.role.name().to_owned(),
                 report.term.to_string(),
                 report.leader.map_or_else(unknown, |leader| leader.to_string()),
                 report.last_log.index.to_string(),
@@ -191,7 +182,7 @@ fn hex(byte: u8) -> String {
 mod tests {
     use raft_core::{ClusterId, Incarnation, LogId, LogIndex, Term};
     use raft_server_protocol::space::{SpaceLevel, SpaceReport};
-    use raft_server_protocol::wire::{FollowerReport, MemberRole};
+    use raft_server_protocol::wire::{FollowerReport, MemberRole, Role};
 
     use super::*;
 

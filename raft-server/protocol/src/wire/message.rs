@@ -417,6 +417,19 @@ pub struct MemberReport {
     pub client_address: Option<String>,
 }
 
+impl Role {
+    /// The name of the role in text and JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "follower",
+            Self::PreCandidate => "pre-candidate",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+        }
+    }
+}
+
 impl From<raft_core::RoleKind> for Role {
     fn from(role: raft_core::RoleKind) -> Self {
         match role {
