@@ -146,15 +146,11 @@ async fn open(caller: &Caller, deadline: Instant) -> Result<IdleSession, Error> 
         .call_leader(body, RetrySafety::Idempotent, deadline)
         .await
         .and_then(|(response, _)| output(response))
-        .and_then(|output| match output.outcome {
-            Outcome::SessionOpened { session } => Ok(IdleSession { id: session, last_serial: 0 }),
-            outcome @ (Outcome::Put { .. }
-            | Outcome::DeleteRange(_)
-            | Outcome::Txn(_)
-            | Outcome::Compact
-            | Outcome::OutputNotKept
-            | Outcome::SessionLimits(_)
-            | Outcome::Refused(_)) => Err(mismatch(outcome)),
+        .and_then(|output| {
+            let Outcome::SessionOpened { session } = output.outcome else {
+                return Err(mismatch(output.outcome));
+            };
+            Ok(IdleSession { id: session, last_serial: 0 })
         });
     opened.map_err(|error| match error {
         // The outcome of the opening may be unknown; the write was not applied.

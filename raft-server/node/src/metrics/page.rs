@@ -45,12 +45,8 @@ impl Page<'_, '_> {
         label: &'static str,
         values: impl Iterator<Item = (impl fmt::Display, u64)>,
     ) -> fmt::Result {
-        self.family(
-            name,
-            help,
-            MetricType::Gauge,
-            values.map(|(it, value)| ([(label, it.to_string())], value)),
-        )
+        let labelled = values.map(|(it, value)| ([(label, it.to_string())], value));
+        self.family(name, help, MetricType::Gauge, labelled)
     }
 
     /// A counter for each value of a label.
@@ -61,12 +57,8 @@ impl Page<'_, '_> {
         label: &'static str,
         values: impl Iterator<Item = (impl fmt::Display, u64)>,
     ) -> fmt::Result {
-        self.family(
-            name,
-            help,
-            MetricType::Counter,
-            values.map(|(it, value)| ([(label, it.to_string())], value)),
-        )
+        let labelled = values.map(|(it, value)| ([(label, it.to_string())], value));
+        self.family(name, help, MetricType::Counter, labelled)
     }
 
     /// A counter for each set of labels, which are pairs of a name and a value.

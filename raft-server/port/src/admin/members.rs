@@ -240,22 +240,12 @@ pub(super) fn refusal_of(refusal: MembershipRefusal) -> Refusal {
     } else {
         refusal.to_string()
     };
-    match refusal {
-        MembershipRefusal::ChangeInProgress { .. } => Refusal::ChangeInProgress { reason },
-        MembershipRefusal::Lagging { match_index, last_index, .. } => {
-            Refusal::Lagging { reason, match_index, last_index }
-        }
-        MembershipRefusal::VersionDiffers { .. }
-        | MembershipRefusal::AlreadyInForce { .. }
-        | MembershipRefusal::AlreadyAMember(_)
-        | MembershipRefusal::NotAMember(_)
-        | MembershipRefusal::NotALearner(_)
-        | MembershipRefusal::NotAVoter(_)
-        | MembershipRefusal::IncarnationOfVoter(_)
-        | MembershipRefusal::IncarnationNotLater { .. }
-        | MembershipRefusal::ReplacesLeader(_)
-        | MembershipRefusal::Invalid(_)
-        | _ => Refusal::MembershipNotChanged { reason },
+    if let MembershipRefusal::ChangeInProgress { .. } = refusal {
+        Refusal::ChangeInProgress { reason }
+    } else if let MembershipRefusal::Lagging { match_index, last_index, .. } = refusal {
+        Refusal::Lagging { reason, match_index, last_index }
+    } else {
+        Refusal::MembershipNotChanged { reason }
     }
 }
 

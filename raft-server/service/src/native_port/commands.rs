@@ -158,16 +158,10 @@ impl Commands {
         let command = Command::without_session(Op::OpenSession);
         let proposal = proposal(&command, command.encode(), None);
         let output = self.output(&proposal, Retry::Opening(OWN_SESSION_TIME_MAX)).await?;
-        match output.outcome {
-            Outcome::SessionOpened { session } => Ok(session),
-            Outcome::Put { .. }
-            | Outcome::DeleteRange(_)
-            | Outcome::Txn(_)
-            | Outcome::Compact
-            | Outcome::OutputNotKept
-            | Outcome::SessionLimits(_)
-            | Outcome::Refused(_) => Err(CommandError::Unreadable(FormatError::Damaged)),
-        }
+        let Outcome::SessionOpened { session } = output.outcome else {
+            return Err(CommandError::Unreadable(FormatError::Damaged));
+        };
+        Ok(session)
     }
 }
 
