@@ -20,7 +20,8 @@ pub(crate) struct KeyValueServer;
 impl Product for KeyValueServer {
     type Storage = KvStorage;
     const ETCD: OpenEtcd = Some(verbs::open_etcd);
-    const ETCD_FILES: [CheckFiles; 2] = [check_etcd_files, check_etcd_certificate];
+    const CHECK_ETCD_FILES: CheckFiles = check_etcd_files;
+    const CHECK_ETCD_CERTIFICATE: CheckFiles = check_etcd_certificate;
     const SKIP: Option<fn(u64) -> Bytes> = Some(|revisions| Version4::Skip(revisions).encode());
 
     fn storage(&self) -> &KvStorage {

@@ -120,7 +120,7 @@ fn is_missing(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 
-/// Reads all of it.
+/// Reads all of `member`.
 ///
 /// # Errors
 /// When the mark or the database exists and cannot be read.

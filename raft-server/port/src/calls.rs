@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures_util::{FutureExt, TryFutureExt};
 use quinn::{ReadExactError, RecvStream, SendStream};
 use raft_server_protocol::wire::{Call, FrameError, REQUEST_BYTES_MAX, Reply, read_message};
 use raft_transport_quic::FrameTooLarge;
@@ -90,8 +89,8 @@ impl<'a, H: CallHandler> Calls<'a, H> {
                 let permit = |change| Ok((handler.permit("change the level of the log")?, change));
                 change.map(permit).transpose().map(|change| admin.log_level(change))
             } else if let Call::ForceMembershipChange { change, if_version } = call {
-                let force = |time_max| admin.force(change, if_version, time_max).map(Ok);
-                Box::pin(handler.permit_now("change the members").and_then(force)).await
+                let permit = handler.permit_now("change the members");
+                Ok(Box::pin(admin.force(change, if_version, permit)).await)
             } else if let Call::Recording(moment) = call {
                 let Err(denied) = handler.permit("read recordings") else {
                     return Box::pin(admin.send_recording(moment, &mut replies)).await.map(drop);

@@ -19,6 +19,7 @@ use super::buffers::Buffers;
 use super::context::Context;
 use super::error::ClientApiError;
 use crate::admin::Administration;
+use crate::config::PortConfig;
 use crate::connection::Application;
 
 /// The name by which log filters select this file.
@@ -53,18 +54,17 @@ pub struct Port {
 }
 
 impl Port {
-    /// Opens the port and serves clients.
+    /// Opens the port and serves clients. `start_application` runs once the port is bound, and its `T` is returned.
     ///
     /// # Errors
     /// When the port cannot be opened or the certificates cannot be used.
     ///
     /// # Panics
     /// Outside of a Tokio runtime.
-    pub fn start(
-        admin: Arc<Administration>,
-        application: Arc<dyn Application>,
-    ) -> Result<Self, ClientApiError> {
-        let (config, node) = (&admin.config, &admin.node);
+    pub fn start<T>(
+        config: &PortConfig,
+        start_application: impl FnOnce() -> (Arc<Administration>, Arc<dyn Application>, T),
+    ) -> Result<(Self, T), ClientApiError> {
         let mut server = tls::server_config(&config.tls, Protocol::Client)?;
         server
             .max_incoming(INCOMING_MAX)
@@ -86,6 +86,8 @@ impl Port {
         let endpoint = endpoint.transpose().map_err(listen)?;
         let address =
             endpoint.as_ref().map_or(Ok(config.listen), Endpoint::local_addr).map_err(listen)?;
+        let (admin, application, started) = start_application();
+        let node = &admin.node;
         let (stopping, stop) = watch::channel(false);
         let space_watch = config.space.clone().map(|space| {
             tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
@@ -101,7 +103,7 @@ impl Port {
             ));
             info!(target: TARGET, %address, "listening for clients");
         }
-        Ok(Self { endpoint, address, context, stopping, space_watch })
+        Ok((Self { endpoint, address, context, stopping, space_watch }, started))
     }
 
     /// The address at which it listens.

@@ -72,10 +72,10 @@ impl Port {
     ) -> Result<(Self, ClientApiMonitor), ClientApiError> {
         let (budgets, saves) = (config.budgets(), Saves::new(config.network.clone()));
         let monitor = ClientApiMonitor::new(Arc::clone(budgets.usage()), Arc::default());
-        let admin = Arc::new(Administration::new(config, machine.node().clone(), saves));
+        let admin = Arc::new(Administration::new(config.clone(), machine.node().clone(), saves));
         let queries = Semaphore::new(QUERIES_MAX);
         let typed = Arc::new(Typed { admin, machine, roles, authorize, budgets, queries });
-        Ok((Self::start(Arc::clone(&typed.admin), typed)?, monitor))
+        Self::start(&config, || (Arc::clone(&typed.admin), typed, monitor))
     }
 }
 

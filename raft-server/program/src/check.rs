@@ -49,7 +49,7 @@ pub(crate) fn run<P: Product>(
         members = args.network.map(|_| config.members.clone());
         check_node(product, config, warnings)?
     } else {
-        check_files::run(&args.paths, &args.of_one.settings, P::ETCD_FILES[1])?
+        check_files::run::<P>(&args.paths, &args.of_one.settings)?
     };
     if !variables.is_empty() {
         lines(format_args!(
@@ -88,7 +88,7 @@ fn check_node<P: Product>(
             lines(format_args!("warning: {warning}"));
         }
     }
-    for warning in P::ETCD_FILES[0](&config)? {
+    for warning in P::CHECK_ETCD_FILES(&config)? {
         lines(format_args!("warning: {warning}"));
     }
     server::check_data(&config, product.storage())?;

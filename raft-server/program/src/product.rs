@@ -20,8 +20,10 @@ pub trait Product {
     type Storage: Storage;
     /// Its etcd ports.
     const ETCD: OpenEtcd = None;
-    /// Checks all files of those ports, and only their certificate.
-    const ETCD_FILES: [CheckFiles; 2] = [|_| Ok(Vec::new()); 2];
+    /// Checks all files of those ports.
+    const CHECK_ETCD_FILES: CheckFiles = |_| Ok(Vec::new());
+    /// Checks only their certificate.
+    const CHECK_ETCD_CERTIFICATE: CheckFiles = |_| Ok(Vec::new());
     /// The command with which a recovered cluster skips revisions, if it has revisions.
     const SKIP: Option<fn(u64) -> Bytes> = None;
 

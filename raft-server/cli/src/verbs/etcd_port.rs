@@ -220,7 +220,7 @@ pub(crate) fn open(
 }
 
 impl EtcdAdmin for EtcdPorts {
-    /// A password is not sent without TLS to a URL that the user has not named.
+    /// A password needs TLS to prove that an advertised URL leads to a member. The default one names this machine.
     fn urls(&self) -> (Vec<String>, bool) {
         (self.access.urls.clone(), self.access.login.is_some() && !self.access.has_tls)
     }

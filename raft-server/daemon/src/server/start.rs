@@ -26,7 +26,8 @@ use crate::telemetry::RequestReports;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::start";
 
-/// A running node of the key-value server.
+/// A running node with its ports. Dropping it closes the ports at once, and leaves the node running while a handle
+/// of it exists.
 #[derive(Debug)]
 pub struct Server {
     /// The node.

@@ -91,21 +91,17 @@ pub(super) fn write(
     beginning: &Beginning,
     advance: impl FnOnce(&mut KvStateMachine) -> Result<LogId, Failure>,
 ) -> Result<(), Failure> {
-    restore::write(
-        directory,
-        config,
-        beginning,
-        read_member(&config.data_dir).ok(),
-        |identity, _| {
-            let mut store = KvStorage.open(directory, identity)?;
-            let mut shown = ShownSource::new("restoring", source, beginning.size_bytes);
-            let imported =
-                store.import_skipping(beginning.last, &mut shown, beginning.skipped_revisions);
-            drop(shown);
-            imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
-            advance(&mut store)
-        },
-    )
+    // An etcd that still runs there has locked `member`. Then the first start records it.
+    let member = read_member(&config.data_dir).ok();
+    restore::write(directory, config, beginning, member, |identity, _| {
+        let mut store = KvStorage.open(directory, identity)?;
+        let mut shown = ShownSource::new("restoring", source, beginning.size_bytes);
+        let imported =
+            store.import_skipping(beginning.last, &mut shown, beginning.skipped_revisions);
+        drop(shown);
+        imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
+        advance(&mut store)
+    })
 }
 
 /// A key-value store that cannot be opened.

@@ -108,7 +108,7 @@ impl Survivor {
     /// Returns the state after every entry of the log, also those that the member did not know to be committed: they may
     /// have been acknowledged.
     ///
-    /// `machine` is the state machine of the member, opened as for a start; it is only read. The entries are applied to
+    /// `machine` is the state machine of the member, opened as for a start; its data stays. The entries are applied to
     /// `scratch`, another one that is empty. For a state machine in memory, pass two new ones.
     ///
     /// # Errors

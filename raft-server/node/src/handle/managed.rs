@@ -80,11 +80,11 @@ impl NodeHandle {
             }
             Err(ProposeError::from(self.redirection()).into())
         };
-        timeout(time_max, switched).await.unwrap_or_else(|_| {
+        let late = |_| Err(CommandError::NotUpgraded(view.version_max));
+        timeout(time_max, switched).await.unwrap_or_else(late).map_err(|refusal| {
             let may_be_agreed = self.membership().borrow().version > self.shared().applied.get()
                 || self.due_envelope(view).is_some();
-            let unknown = ProposeError::Unknown { leader: None }.into();
-            Err(if may_be_agreed { unknown } else { CommandError::NotUpgraded(view.version_max) })
+            if may_be_agreed { ProposeError::Unknown { leader: None }.into() } else { refusal }
         })
     }
 
@@ -119,8 +119,8 @@ impl NodeHandle {
                 if due.is_some() {
                     sleep(PAUSE).await;
                 } else if !is_compacted {
-                    sleep(compaction_pause).await;
-                    compaction_pause *= 2;
+                    let _ = timeout(compaction_pause, history.changed()).await;
+                    compaction_pause = compaction_pause.saturating_mul(2);
                 } else if history.changed().await.is_err() {
                     return;
                 }
@@ -140,11 +140,11 @@ impl NodeHandle {
         let ViewState { switched_at: Some(switch), version, .. } = *view.state() else {
             return true;
         };
-        let is_compacted = self.compact().await.is_ok_and(|first| first > switch);
+        // The entry has no effect, but a log store makes a compaction durable only with its next write.
+        let is_compacted = self.compact().await.is_ok_and(|first| first > switch)
+            && self.propose(Envelope::Switch(version).around(&[])).await.is_ok();
         if is_compacted {
-            // It has no effect, but a log store makes a compaction durable with its next write.
-            let _ = self.propose(Envelope::Switch(version).around(&[])).await;
-            view.state().switched_at = None;
+            view.state().switched_at.take_if(|it| *it == switch);
             tracing::info!(target: TARGET, version, "the state machine is upgraded");
         }
         is_compacted

@@ -21,7 +21,8 @@ impl Page<'_, '_> {
         snapshots(self, status)
     }
 
-    /// Writes what the transport reports: the connected voters, and the expiry of the certificate.
+    /// Writes what the transport reports: the expiry of the certificate, and the connected voters, from which monitors
+    /// derive how many failures the cluster tolerates.
     ///
     /// # Errors
     /// When the text cannot be written.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::count::Count;
 use super::histogram::{DurationHistogram, DurationRecorder, LongDurations};
 
-/// Counts since the start of the node; they never fall.
+/// Counts since the start of the node, which never fall, and two present values of its transport.
 #[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize)]
 #[non_exhaustive]
 pub struct NodeCounters {

@@ -167,7 +167,8 @@ impl<M: Versioned> Managed<M> {
 
     fn encoded(&self) -> Bytes {
         let skipped = self.view.state().skipped.clone();
-        joined(&(FORMAT, self.machine.version(), self.cluster, skipped, &self.record), &[])
+        let version = self.view.state().version;
+        joined(&(FORMAT, version, self.cluster, skipped, &self.record), &[])
     }
 
     fn load(&mut self, at: LogIndex, (_, _, cluster, mut skipped, record): Encoded) {
@@ -244,9 +245,9 @@ impl<M: Versioned> StateMachine for Managed<M> {
         match (envelope, self.record.version) {
             // A leader that has lost its file begins again. All members then have its empty record.
             (Envelope::Begin(version), earlier) => {
-                self.create_file()?;
                 self.record = Record::default();
                 self.set_version(at, earlier.unwrap_or(version))?;
+                self.create_file()?;
             }
             (_, None) => {
                 Err(StorageFailure::of("its file `sessions` is lost: replace this member"))?

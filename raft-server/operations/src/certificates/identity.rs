@@ -124,8 +124,8 @@ fn refusal_by_peers(config: &Config, certificate: &TlsIdentity) -> Option<String
     is_refused.then(|| one_line(format_args!("peers refuse this node at {}: {reason}", own.peer)))
 }
 
-/// The library for peers under etcd's rules, and its sizes of RSA keys. Ports for clients that use the node's certificate
-/// share the library, and must not accept short keys.
+/// The sizes of RSA keys for peers under etcd's rules. Ports for clients that use the node's certificate
+/// share them, and must not accept short keys.
 fn rsa_bits(config: &Config) -> RangeInclusive<u32> {
     let port = config
         .etcd

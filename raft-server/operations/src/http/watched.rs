@@ -26,7 +26,7 @@ pub struct Watched {
     pub(crate) space: Arc<SpaceMonitor>,
     /// The monitor of the client port.
     pub(crate) clients: ClientApiMonitor,
-    /// The monitor of watches, leases and the port for clients of etcd.
+    /// Its state machine.
     pub(crate) services: Arc<dyn Observed>,
     /// The last events of the node.
     pub(crate) events: EventRing,

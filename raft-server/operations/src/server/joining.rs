@@ -3,7 +3,7 @@
 use raft_server_node::NodeHandle;
 use raft_transport_quic::{ClusterMember, MembersQuestion, QuicConfig, QuicTransport};
 
-/// The same question, as the transport with this configuration would dial.
+/// The question for the members, as the transport with this configuration would dial.
 pub fn question_of(quic: &QuicConfig) -> MembersQuestion {
     let mut question = MembersQuestion::new(quic.tls.clone(), quic.peer_rules.clone());
     question.from = Some(quic.listen.ip()).filter(|ip| !ip.is_unspecified());

@@ -115,7 +115,7 @@ pub fn unusable(file: &Path, reason: &dyn Display) -> Failure {
 }
 
 /// Writes the data of a node whose log begins after the snapshot, with the members of the
-/// configuration. `advance` may apply more to the store, and returns the entry that its durable state covers.
+/// configuration. `write_state` writes the state machine, and returns the entry that its durable state covers.
 pub fn write(
     directory: &Path,
     config: &Config,
@@ -126,7 +126,7 @@ pub fn write(
     let Beginning { fingerprint, origin, chosen_floor, .. } = *beginning;
     let mut record = new_record(config, Some(fingerprint));
     record.stage = Stage::Ready;
-    // An etcd that still runs there has locked it. Then the first start records it.
+
     record.member = member;
     let identity = record.identity;
     data_directory::create(directory).map_err(|error| open_failure(&error.into()))?;

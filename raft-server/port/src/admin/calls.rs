@@ -32,13 +32,17 @@ impl Administration {
         &self,
         change: MemberChange,
         if_version: Option<LogIndex>,
-        time_max: Duration,
+        permit: impl Future<Output = Result<Duration, Reply>>,
     ) -> Reply {
         if let MemberChange::Add { .. } | MemberChange::Update { .. } = change {
             return Reply::Invalid(
                 "a change of addresses cannot be forced: request it as usual".into(),
             );
         }
+        let time_max = match permit.await {
+            Ok(time_max) => time_max,
+            Err(denied) => return denied,
+        };
         match self
             .node
             .force_membership_change_within(change_of(change), if_version, time_max)

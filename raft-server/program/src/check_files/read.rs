@@ -9,12 +9,14 @@ use raft_server_operations::certificates::{Certificate, Host, REVOKED_FILE, Trus
 use raft_server_operations::config;
 use raft_server_operations::config::{Config, Settings};
 use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::server::Storage;
 use raft_server_operations::terminal::printable::one_line;
 use raft_server_protocol::program_name::PROGRAM;
 use raft_transport_quic::tls::{TlsFiles, TlsIdentity, TlsLoader};
 
 use super::findings::Findings;
 use crate::client_file::ClientFile;
+use crate::product::Product;
 
 const NODE_FILE: &str = "node.toml";
 const CLIENT_FILE: &str = "client.toml";
@@ -42,7 +44,7 @@ pub(super) struct Files {
 
 impl Files {
     /// Reads the files that the paths name. `above` overrides each configuration.
-    pub(super) fn read(
+    pub(super) fn read<P: Product>(
         paths: &[PathBuf],
         above: &Settings,
         findings: &mut Findings,
@@ -57,7 +59,7 @@ impl Files {
                 let read = if path.ends_with(CLIENT_FILE) {
                     files.read_client(&path, findings)
                 } else {
-                    files.read_node(&path, above, findings)
+                    files.read_node::<P>(&path, above, findings)
                 };
                 if let Err(problem) = read {
                     let (path, problem) =
@@ -73,7 +75,7 @@ impl Files {
         Ok(files)
     }
 
-    fn read_node(
+    fn read_node<P: Product>(
         &mut self,
         path: &Path,
         above: &Settings,
@@ -82,7 +84,8 @@ impl Files {
         let settings =
             above.clone().or(config::read_file(path).map_err(|error| error.to_string())?);
         let rights = settings.roles.as_ref().map(|roles| roles.rights()).unwrap_or_default();
-        let (config, warnings) = config::load(settings, None).map_err(|error| error.to_string())?;
+        let (config, warnings) = config::load_for(P::Storage::KIND, above.clone(), Some(path))
+            .map_err(|error| error.to_string())?;
         findings.warn(warnings.iter().map(ToString::to_string));
         let key_warning = config.tls.as_ref().and_then(TlsFiles::key_warning);
         findings.warn(key_warning.into_iter().chain(etcd_host_warning(&config)));
@@ -94,6 +97,14 @@ impl Files {
         if let Ok(Some(loader)) = &loaded {
             findings.warn(identity::warnings(&config, loader.identity()));
             self.add_holder(path, loader, findings);
+        }
+        // The files of that port may be on the machine of the node only.
+        let port = config.etcd.as_ref().and_then(|port| port.files.as_ref());
+        if port.is_some_and(|files| files.certificate.exists()) {
+            match P::CHECK_ETCD_CERTIFICATE(&config) {
+                Ok(warnings) => findings.warn(warnings),
+                Err(failure) => findings.problems.push(failure.into_message()),
+            }
         }
         self.nodes.push(Node { path: path.to_owned(), config, rights });
         loaded.map_err(|error| error.to_string())?;

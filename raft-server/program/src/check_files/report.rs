@@ -9,26 +9,13 @@ use raft_server_operations::terminal::stderr::lines;
 use super::compare::compare;
 use super::findings::Findings;
 use super::read::Files;
-use crate::product::CheckFiles;
+use crate::product::Product;
 
 /// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
-pub(crate) fn run(
-    paths: &[PathBuf],
-    above: &Settings,
-    check_port: CheckFiles,
-) -> Result<String, Failure> {
+pub(crate) fn run<P: Product>(paths: &[PathBuf], above: &Settings) -> Result<String, Failure> {
     let mut findings = Findings::default();
-    let files = Files::read(paths, above, &mut findings)?;
-    for config in files.nodes.iter().map(|node| &node.config) {
-        // The files of that port may be on the machine of the node only.
-        let port = config.etcd.as_ref().and_then(|port| port.files.as_ref());
-        if port.is_some_and(|files| files.certificate.exists()) {
-            match check_port(config) {
-                Ok(warnings) => findings.warn(warnings),
-                Err(failure) => findings.problems.push(failure.into_message()),
-            }
-        }
-    }
+    let files = Files::read::<P>(paths, above, &mut findings)?;
+
     compare(&files, &mut findings);
     for warning in &findings.warnings {
         lines(format_args!("warning: {warning}"));

@@ -39,10 +39,12 @@ impl ClientApi {
         reader: KvReader,
     ) -> Result<Self, ClientApiError> {
         let (membership, own) = (node.membership(), config.node);
-        let (services, service_tasks) = Services::start(services_config(&config), node, reader);
-        let service = Arc::new(Service::new(&config, services.parts));
-        let port =
-            Port::start(Arc::clone(&service.admin), Arc::new(KeyValues(Arc::clone(&service))))?;
+        let (port, (service, service_tasks)) = Port::start(&config.clone().into_port(), || {
+            let (services, service_tasks) = Services::start(services_config(&config), node, reader);
+            let service = Arc::new(Service::new(&config, services.parts));
+            let application = Arc::new(KeyValues(Arc::clone(&service)));
+            (Arc::clone(&service.admin), application, (service, service_tasks))
+        })?;
         tokio::spawn(follow_rank(membership, own, Arc::downgrade(&service)));
         Ok(Self { port, service, service_tasks })
     }

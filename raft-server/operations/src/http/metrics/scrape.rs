@@ -47,7 +47,7 @@ struct Scrape {
     accepts: AcceptCounts,
     space: SpaceReport,
     clients: ClientApiStatus,
-    /// `None` at the end of a shutdown.
+
     services: WriteMetrics,
     expiries: Expiries,
     process: Process,
@@ -250,6 +250,8 @@ pub(super) use tests::page as sample_page;
 #[cfg(test)]
 mod tests {
     use raft_core::NodeId;
+    use raft_core::ports::PeerRefusal;
+    use raft_server_node::RefusedBy;
     use raft_server_protocol::space::SpaceLevel;
     use raft_server_service::service::{MethodStatus, ServicesStatus};
     use raft_server_store::etcd_types::Code;
@@ -397,6 +399,21 @@ top of the table down to `raft_voters_connected`.
             "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"8.192\"} 0",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in {text}");
+        }
+    }
+
+    #[test]
+    fn node_is_not_admitted_while_it_has_no_leader_and_its_incarnation_is_refused() {
+        for (refusal, leader, expected) in [
+            (PeerRefusal::WrongIncarnation, None, true),
+            (PeerRefusal::WrongIncarnation, Some(NodeId(2)), false),
+            (PeerRefusal::NotAPeer, None, false),
+        ] {
+            let mut status = sample::healthy_node();
+            status.raft.leader = leader;
+            status.refused_by.insert(NodeId(3), RefusedBy { refusal, reason: String::new() });
+            let is_not_admitted = page_of(status).contains("\nraft_not_admitted 1\n");
+            assert_eq!(is_not_admitted, expected, "{refusal:?} {leader:?}");
         }
     }
 

@@ -46,7 +46,7 @@ impl Backups {
         }
     }
 
-    /// The file of a recording, and its place among those that are being sent.
+    /// The file of a recording, and its place among those that are being sent. The caller checks the rights.
     pub(crate) async fn recording(&self, moment: RecordedMoment) -> Result<(Bytes, Share), Error> {
         self.saves.recording(&self.node, moment).await.map_err(|refusal| match refusal {
             NoRecording::Off => Error::new(Code::FailedPrecondition, refusal.to_string()),
