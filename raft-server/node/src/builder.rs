@@ -422,19 +422,16 @@ impl NodeBuilder {
         shared.recordings =
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
         let shared = Arc::new(shared);
-        let own = identity.node;
+
         let membership = Arc::clone(&shared.membership);
         let status = core.status();
         let is_committed = status.membership_version <= status.commit_index;
-        let peers = PeerSet::new(Arc::clone(&transport), own, self.peers, membership, is_committed);
+        let peers =
+            PeerSet::new(Arc::clone(&transport), node, self.peers, membership, is_committed);
         let drain_time_max = config.election_timeout_min.saturating_mul(2);
         let handle = NodeHandle::new(Arc::clone(&shared));
-        life.begin(Surroundings {
-            core: &core,
-            transport: &*transport,
-            shared: &shared,
-            now: clock.now(),
-        });
+        let now = clock.now();
+        life.begin(Surroundings { core: &core, transport: &*transport, shared: &shared, now });
         let connections = Connections { transport, peers, life };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);

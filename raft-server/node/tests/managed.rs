@@ -101,6 +101,7 @@ impl Three {
         if self.site.nodes.contains_key(&id) {
             self.site.stop(&[id]).await;
         }
+        self.site.keeps_nothing_for_followers = true;
         let snapshots = SnapshotOptions::new(self.snapshots.entry(id).or_default().restarted());
         let builder = self.site.builder(id).bootstrap(voters(&[1, 2, 3])).snapshots(snapshots);
         builder.digest_interval(4.try_into().unwrap())
@@ -406,8 +407,10 @@ async fn command_on_disk_is_executed_once_under_random_power_failures() {
             three.site.stop(&[victim]).await;
             sleep(LONG).await;
             assert_eq!(three.add(other, id).await, Ok(count));
-            for node in three.site.nodes.values().filter(|_| below(3) == 0) {
-                node.compact().await.unwrap();
+            if below(3) == 0 {
+                for node in three.site.nodes.values() {
+                    node.compact().await.unwrap();
+                }
             }
             disks[&victim].lose_power(&mut below);
             three.restart(victim, disks[&victim].machine()).await;

@@ -33,6 +33,8 @@ pub(crate) struct Site {
     /// Whether the transport has only the required methods, and refuses nobody.
     pub(crate) has_plain_transport: bool,
     pub(crate) needs_every_voter: bool,
+    /// A follower that has missed a compaction gets a snapshot.
+    pub(crate) keeps_nothing_for_followers: bool,
     starts: u64,
 }
 
@@ -65,6 +67,9 @@ impl Site {
         let mut settings = Node::settings();
         if !self.needs_every_voter {
             settings.first_election = FirstElection::Majority;
+        }
+        if self.keeps_nothing_for_followers {
+            settings.compaction.follower_bytes_max = 0;
         }
         let (hub, is_plain) = (self.hub.clone(), self.has_plain_transport);
         Node::builder()

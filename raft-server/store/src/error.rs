@@ -70,7 +70,7 @@ impl From<DamagedRecord> for OperationError {
     }
 }
 
-/// As [`OperationError`], for the operations of etcd's API.
+/// As `OperationError`, for the operations of etcd's API.
 #[derive(Debug)]
 pub enum CallError {
     /// The request is refused, with an error of etcd's API.

@@ -172,6 +172,10 @@ impl<M: StateMachine> StateMachine for Port<M> {
         self.with(|machine| machine.staged_bytes())
     }
 
+    fn replays_to(&self) -> LogIndex {
+        self.with(|machine| machine.replays_to())
+    }
+
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         self.begin_on_state(PortCall::Query).map_err(|it| QueryError { reason: it.reason })?;
         self.with(|machine| machine.query(query))

@@ -34,6 +34,7 @@ const WAITS: &[(&str, &str)] = &[
         "polls the status of hosts; the pause only frees the core",
     ),
     ("raft-server/node/tests/histories.rs", "its time is virtual"),
+    ("raft-server/node/tests/managed.rs", "its time is virtual"),
     ("raft-server/node/tests/removals.rs", "its time is virtual"),
     ("raft-server/node/tests/site.rs", "its time is virtual"),
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),

@@ -72,7 +72,6 @@ impl Running {
     }
 
     /// Runs until the node stops by itself, a signal arrives, or `end` completes.
-
     pub async fn run_until(
         self,
         mut signals: Signals,

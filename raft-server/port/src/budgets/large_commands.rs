@@ -35,6 +35,7 @@ pub struct Admitted<'a> {
 
 impl LargeCommands {
     /// An empty queue.
+    #[expect(clippy::new_without_default, reason = "a node has one")]
     pub const fn new() -> Self {
         Self {
             window: Semaphore::const_new(WINDOW_BYTES as usize),

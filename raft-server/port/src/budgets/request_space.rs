@@ -71,7 +71,6 @@ enum Held {
 
 impl RequestBudget {
     /// A budget of its own.
-
     pub fn new(bytes_max: usize) -> Arc<Self> {
         let [reserved, unreserved] = [bytes_max; 2].map(Budget::new);
         Arc::new(Self { reserved, unreserved, usage: Arc::default(), turn: Mutex::default() })
