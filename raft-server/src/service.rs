@@ -7,11 +7,11 @@ pub use raft_server_protocol::roles::Role;
 pub use raft_server_protocol::wire::Consistency;
 #[cfg(feature = "service")]
 pub use {
-    raft_server_operations::process::exit::Failure,
+    raft_server_operations::process::exit::{Exit, Failure},
     raft_server_operations::server::{Running, Surroundings},
     raft_server_operations::{Service, Serving, config},
     raft_server_port::{Action, Port, PortConfig},
     raft_server_program::{
-        Invocation, Operation, main, run, verbs::ConnectionArgs, with_operations,
+        Invocation, Operations, main, run, verbs::ConnectionArgs, with_operations,
     },
 };

@@ -253,6 +253,6 @@ async fn service_and_key_value_server_refuse_what_belongs_to_the_other() {
         start(&typed).await.unwrap_err(),
         service().start(config, Surroundings::default()).await.unwrap_err(),
     ] {
-        assert!(failure.to_string().contains("store/IDENTITY"), "{failure}");
+        assert!(failure.to_string().contains("another program"), "{failure}");
     }
 }

@@ -155,6 +155,7 @@ impl Three {
         for (&id, node) in &self.site.nodes {
             sums.push(self.typed(id).read(&()).await.unwrap());
             assert_eq!(node.status().await.counters.digests_differing, 0);
+            assert_eq!(node.history_now().others, BTreeMap::new());
         }
         assert!(sums.iter().all(|sum| *sum == sums[0]), "{sums:?}");
         sums[0]
@@ -210,8 +211,14 @@ async fn members_with_different_snapshots_migrate_at_one_entry() {
         three.node(id).compact().await.unwrap();
         let early = three.typed(1).propose(&New::Clear).await;
         assert!(matches!(early, Err(TypedError::Request(_))), "{early:?}");
+        // Each member has heard from the old program of this one, and another one leads.
+        for leader in [id, id % 3 + 1].map(raft_core::NodeId) {
+            three.node(id).transfer_leadership_within(Some(leader), LONG).await.unwrap();
+            sleep(LONG).await;
+        }
         three.restart(id, both()).await;
     }
+    assert_eq!(three.sum().await, 3000);
     three.typed(1).propose(&New::Add).await.unwrap();
     for id in 1..=3 {
         three.restart(id, Managed::new(InMemory(Second(0)))).await;
@@ -281,6 +288,7 @@ async fn cluster_of_an_earlier_release_adopts_it_node_by_node() {
         three.restart(id, first()).await;
     }
     assert_eq!(three.add(2, three.open().await).await, Ok(4));
+    assert_eq!(three.sum().await, 4);
 }
 
 /// The applied index, the version and the count.

@@ -11,9 +11,10 @@ use raft_core::{ClusterId, Identity, LogIndex, Participation, ReadConsistency, T
 use raft_server_node::typed::{Managed, RequestTypes, TypedHandle, Versioned};
 use raft_server_node::{BoxError, NodeHandle};
 use raft_server_port::probes::Check;
-use raft_server_port::{Action, Authorize, Port};
+use raft_server_port::{Action, Authorize, ClientApiMonitor, Port};
+use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::FileSnapshotStore;
-use raft_storage::data_directory::{self, IdentityFile, Stage};
+use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage};
 
 use crate::config::{Config, ProgramKind};
 use crate::http::router;
@@ -127,7 +128,8 @@ impl<M: Versioned> Service<M> {
             let opened =
                 Port::typed(port, machine.clone(), config.roles.clone(), self.authorize.clone());
             let (port, monitor) = opened.map_err(|error| client_api_failure(&error))?;
-            let observed = ObservedNode(node.clone(), 4 * config.raft.election_timeout_min);
+            let observed =
+                ObservedNode(node.clone(), 4 * config.raft.election_timeout_min, monitor.clone());
             let address = port.open_address();
             Ok(((port, machine), address, monitor, Arc::new(observed)))
         });
@@ -154,7 +156,9 @@ impl<M: Versioned> Service<M> {
         let (mut machine, last) = (self.managed(scratch)?, backup.metadata().last);
         let size_bytes = backup.metadata().size_bytes;
         check_unused(&mut machine)?;
-        machine.restore(last, &mut ShownSource::new("verifying", backup, size_bytes))?;
+        machine
+            .restore(last, &mut ShownSource::new("verifying", backup, size_bytes))
+            .map_err(|error| format!("{error}; or it is the backup of another program"))?;
         Ok((machine.machine().version(), machine.restored_from()))
     }
 
@@ -213,7 +217,10 @@ impl<M: Versioned> Storage for Service<M> {
     fn open(&self, data_dir: &Path, identity: Identity) -> Result<Managed<M>, Failure> {
         let (machine, mark) = (self.managed(data_dir).map_err(failure)?, mark(data_dir));
         if !mark.path().exists() {
-            mark.write(&identity, Stage::Ready).map_err(failure)?;
+            let facts = PROGRAM.chosen().map(|name| ("program".to_owned(), name.to_owned()));
+            let facts = facts.into_iter().collect();
+            mark.write_record(&IdentityRecord { identity, stage: Stage::Ready, facts })
+                .map_err(failure)?;
         }
         Ok(machine)
     }
@@ -223,13 +230,18 @@ impl<M: Versioned> Storage for Service<M> {
     }
 
     fn check(&self, data_dir: &Path, _: &Identity) -> Result<(), Failure> {
-        mark(data_dir).read().map(drop).map_err(|error| open_failure(&error.into()))
+        let record = mark(data_dir).read_record().map_err(|error| open_failure(&error.into()))?;
+        let names = record.as_ref().and_then(|it| it.fact("program")).zip(PROGRAM.chosen());
+        let Some((other, _)) = names.filter(|(found, own)| found != own) else { return Ok(()) };
+        let remedy = "correct data_dir, or delete that file if the program has only a new name";
+        let text = format!("{} belongs to `{other}`: {remedy}", mark(data_dir).path().display());
+        Err(Failure::new(Exit::Config, text))
     }
 }
 
-/// With it, a typed program and the key-value server refuse each other's directories.
+/// With it, programs refuse each other's directories.
 fn mark(data_dir: &Path) -> IdentityFile {
-    IdentityFile::new(&data_dir.join(STORE_DIRECTORY), "typed-state-machine", 1)
+    IdentityFile::new(&data_dir.join(STORE_DIRECTORY), server::TYPED_STORE, 1)
 }
 
 fn check_unused(machine: &mut impl StateMachine) -> Result<(), BoxError> {
@@ -241,9 +253,9 @@ fn failure(error: impl Into<BoxError>) -> Failure {
     Failure::new(Exit::Storage, StorageFailure::of(error))
 }
 
-/// A node, and how long a probe waits for its quorum.
+/// A node, how long a probe waits for its quorum, and its client port.
 #[derive(Debug)]
-struct ObservedNode(NodeHandle, Duration);
+struct ObservedNode(NodeHandle, Duration, ClientApiMonitor);
 
 impl Observed for ObservedNode {
     fn check(&self, check: Check) -> BoxFuture<'_, Result<(), String>> {
@@ -282,7 +294,7 @@ impl Observed for ObservedNode {
 
     fn figures(&self) -> MachineFigures {
         let problem = self.0.divergences().borrow().first().map(ToString::to_string);
-        MachineFigures { problem, ..MachineFigures::default() }
+        MachineFigures { problem, reads: Some(self.2.queries()), ..MachineFigures::default() }
     }
 }
 

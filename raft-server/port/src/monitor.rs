@@ -34,10 +34,16 @@ impl ClientApiMonitor {
         Self { usage, disk_reads }
     }
 
+    /// The typed queries so far.
+    #[must_use]
+    pub fn queries(&self) -> u64 {
+        self.usage.queries.load(Ordering::Relaxed)
+    }
+
     /// The current values. They are read one after the other, not at one moment.
     #[must_use]
     pub fn status(&self) -> ClientApiStatus {
-        let Usage { charged_bytes, charged_bytes_peak, waits, request_waits } = &*self.usage;
+        let Usage { charged_bytes, charged_bytes_peak, waits, request_waits, .. } = &*self.usage;
         let read = |number: &AtomicU64| number.load(Ordering::Relaxed);
         ClientApiStatus {
             response_bytes: read(charged_bytes),

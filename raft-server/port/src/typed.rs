@@ -213,6 +213,7 @@ impl<M: RequestTypes> Client<'_, M> {
             |it| it.authorize(Action::Query(&decode_untrusted(&query)?)),
         )?;
         self.port.admin.wait_until_readable(consistency, 1).await?;
+        self.port.budgets.usage().queries.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let _own_turn = self.queries.acquire().await;
         let (local, mut room) =
             (raft_server_node::Consistency::Local { staleness_max: None }, None::<Charge>);

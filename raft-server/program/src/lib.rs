@@ -1,7 +1,7 @@
 //! The command line of a replicated service: `dev`, `init`, `serve`, `cert`, `status`, `members`, backups and recovery.
 //!
 //! [`run`] is the whole `main` of a typed state machine. A program with a command line of its own calls
-//! [`with_operations`], [`main`] and [`Operation::run`]. The key-value server adds its commands with the public modules.
+//! [`with_operations`], [`main`] and [`Operations::run`]. The key-value server adds its commands with the public modules.
 
 mod cert;
 mod check;
@@ -35,4 +35,4 @@ pub use client_file::ClientFileError;
 pub use operation::{Invocation, Operation, main};
 pub use product::{CheckFiles, Product};
 pub use sourced::Sourced;
-pub use typed::{run, with_operations};
+pub use typed::{Operations, run, with_operations};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{Arg, Args, Command, FromArgMatches, Subcommand};
 use raft_server_client::{Error, TypedClient};
 use raft_server_node::BoxError;
-use raft_server_node::typed::Versioned;
+use raft_server_node::typed::{RequestTypes, Versioned};
 use raft_server_operations::Service;
 use raft_server_operations::config::{Config, ProgramKind};
 use raft_server_operations::process::exit::{Exit, Failure};
@@ -15,7 +15,7 @@ use raft_server_operations::server::{Running, Surroundings};
 use raft_server_protocol::program_name::PROGRAM;
 use serde_json::json;
 
-use crate::operation::{Operation, main};
+use crate::operation::{Invocation, Operation, main};
 use crate::output::{Format, Printer, print_json, print_text, show, written};
 use crate::product::Product;
 use crate::snapshot::RestoreArgs;
@@ -24,101 +24,148 @@ use crate::verbs::{ConnectionArgs, Ended, VerbError, exit_code};
 /// Flags of the key-value server, beside its settings.
 const OF_KEY_VALUE: [&str; 5] = ["bump_revision", "demo", "etcd_port", "password", "user"];
 
+/// Parts of the help that are left out, as are further sentences about etcd.
+const ABOUT_KEYS: [&str; 6] = [
+    " (for etcd's tools, use `etcdctl snapshot save`)",
+    " or a file of `etcdctl snapshot save`,",
+    ", like etcd's --initial-cluster-token",
+    " of etcd's",
+    "keys and values in ",
+    "  3  `get` found no such key, or the comparisons of `txn` were false\n",
+];
+
+/// The operations of a [`Service`]. Flatten them into your subcommands, and pass those to [`with_operations`].
+#[derive(Subcommand, Debug)]
+#[command(about = None, long_about = None)]
+#[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "one value a process; clap cannot flatten a box")]
+pub enum Operations {
+    /// Those that the key-value server has too.
+    #[command(flatten)]
+    Shared(Operation),
+    /// Switch to the latest version of the state machine, which ends the possibility of a rollback
+    Upgrade(ConnectionArgs),
+}
+
 #[derive(Subcommand)]
 #[allow(clippy::large_enum_variant, reason = "one value a process; clap cannot flatten a box")]
 enum All<Own: Subcommand> {
     #[command(flatten)]
     Own(Own),
     #[command(flatten)]
-    Operation(Operation),
-    Upgrade,
+    Operations(Operations),
 }
 
-/// The `main` of a service: all [operations](Operation), `upgrade`, and the subcommands of `Own`.
+/// The `main` of a service: all [`Operations`], and the subcommands of `Own`.
 ///
 /// Those get the flags `--client`, `--endpoints`, `--cacert`, `--cert`, `--key`, `--crl` and `--timeout`, and `send` runs
 /// them with a client of that cluster. Call it outside of a Tokio runtime.
 ///
 /// # Panics
-/// If a subcommand of `Own` has the name of an operation, or `name` is no plain file name.
+/// As [`with_operations`].
 pub fn run<M: Versioned, Own: Subcommand>(
     name: &'static str,
     service: Service<M>,
     send: impl AsyncFnOnce(Own, TypedClient<M::Requests>) -> Result<(), BoxError>,
 ) -> ExitCode {
-    let upgrade = Command::new("upgrade").about("Switch to the latest version of the state machine, which ends the possibility of a rollback");
-    let own = Own::augment_subcommands(Command::new(name)).subcommand(upgrade);
-    let flags = ConnectionArgs::augment_args(Command::new(name));
+    PROGRAM.set(name);
+    let version = format!("{}+v{}", env!("CARGO_PKG_VERSION"), M::VERSION_MAX).leak();
+    let own = Own::augment_subcommands(Command::new(name).version(&*version));
+    let flags = adapted(ConnectionArgs::augment_args(Command::new(name)));
     let own = own
         .mut_subcommands(|it| it.args(flags.get_arguments().map(|flag| flag.clone().global(true))));
-    main(with_operations(name, own), |all: All<Own>, matches, called| {
-        let own = match all {
-            All::Operation(operation) => return operation.run(service, called),
-            All::Own(own) => Some(own),
-            All::Upgrade => None,
-        };
-        let connection =
-            matches.subcommand().and_then(|(_, it)| ConnectionArgs::from_arg_matches(it).ok());
-        exit_code(async {
-            let client =
-                TypedClient::new(connection.expect("these subcommands have the flags").connect()?);
-            let failed = |it: BoxError| {
-                it.downcast::<Error>().map_or_else(VerbError::Other, |it| (*it).into())
-            };
-            match own {
-                Some(own) => send(own, client).await.map_err(failed)?,
-                None => show(&format!("the cluster runs version {}", client.upgrade().await?)),
+    let about = own.get_about().cloned().unwrap_or_default();
+    let all = Operations::augment_subcommands(own).about(about).subcommand_required(true);
+    main(
+        with_operations(name, all.arg_required_else_help(true)),
+        |all, matches, called| match all {
+            All::Operations(operation) => operation.run(service, called),
+            All::Own(own) => {
+                let flags =
+                    matches.subcommand().and_then(|it| ConnectionArgs::from_arg_matches(it.1).ok());
+                flags.expect("they were added above").send(async |client| send(own, client).await)
             }
-            Ok(Ended::Done)
-        })
+        },
+    )
+}
+
+/// Adapts the help of the [`Operations`] in a command line for [`main`]. From now on, messages name this program.
+///
+/// # Panics
+/// If another subcommand has the name of an operation, or `name` is no plain file name.
+#[must_use]
+pub fn with_operations(name: &'static str, all: Command) -> Command {
+    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"-_".contains(&it);
+    assert!(name.bytes().all(is_plain), "name the program with letters, digits, `-` and `_`");
+    PROGRAM.set(name);
+    let mut taken = std::collections::BTreeSet::new();
+    all.mut_subcommands(|command| {
+        let name = command.get_name();
+        assert!(taken.insert(name.to_owned()), "`{name}` is an operation: rename your subcommand");
+        if Operations::has_subcommand(name) { adapted(command) } else { command }
     })
 }
 
-/// Adds the [operations](Operation) of a [`Service`] to a command line. From now on, messages name this program.
-///
-/// # Panics
-/// If it has a subcommand with the name of an operation, or `name` is no plain file name.
-#[must_use]
-pub fn with_operations(name: &'static str, own: Command) -> Command {
-    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"-_".contains(&it);
-    assert!(
-        name.bytes().all(is_plain),
-        "name the program as its file, with letters, digits, `-` and `_`"
-    );
-    PROGRAM.set(name);
-    let operations = adapted(Operation::augment_subcommands(Command::new(name)));
-    let own = own.subcommand_required(true).arg_required_else_help(true);
-    operations.get_subcommands().fold(own, |all, operation| {
-        let (taken, place) = (operation.get_name(), all.get_subcommands().count());
-        assert!(
-            all.find_subcommand(taken).is_none(),
-            "`{taken}` is an operation: rename your subcommand"
-        );
-        all.subcommand(operation.clone().display_order(place))
-    })
+impl Operations {
+    /// Runs one, outside of a Tokio runtime.
+    pub fn run<M: Versioned>(
+        self,
+        service: Service<M>,
+        called: &Invocation,
+    ) -> Result<ExitCode, Failure> {
+        let connection = match self {
+            Self::Shared(operation) => return operation.run(service, called),
+            Self::Upgrade(connection) => connection,
+        };
+        connection.send(async |client: TypedClient<M::Requests>| {
+let version = client.upgrade().await?;
+if version < M::VERSION_MAX {
+let reason = format!("the leader has only version {version}: upgrade every member first; `{PROGRAM} top` shows their versions");
+return Err(Error::Invalid { reason }.into());
+}
+show(&format!("the cluster runs version {version}"));
+Ok(())
+})
+    }
+}
+
+impl ConnectionArgs {
+    /// Makes requests to this cluster, on a runtime of their own. An [`Error`] of the client decides the exit code.
+    pub fn send<R: RequestTypes>(
+        &self,
+        requests: impl AsyncFnOnce(TypedClient<R>) -> Result<(), BoxError>,
+    ) -> Result<ExitCode, Failure> {
+        let failed =
+            |it: BoxError| it.downcast::<Error>().map_or_else(VerbError::Other, |it| (*it).into());
+        exit_code(async {
+            requests(TypedClient::new(self.connect()?)).await.map(|()| Ended::Done).map_err(failed)
+        })
+    }
 }
 
 /// With the name of this program, and without what only the key-value server has.
 fn adapted(command: Command) -> Command {
-    let named = |text: &dyn ToString| PROGRAM.named_in(&text.to_string());
     let flag = |mut arg: Arg| {
-        let is_setting =
-            arg.get_env().is_some_and(|it| it.to_string_lossy().starts_with("RAFT_SERVER_"));
-        if OF_KEY_VALUE.contains(&arg.get_id().as_str())
-            || is_setting && !ProgramKind::Typed.has(arg.get_id().as_str())
-        {
+        let (id, variable) = (arg.get_id().as_str(), arg.get_env().unwrap_or_default());
+        let is_setting = variable.to_string_lossy().starts_with("RAFT_SERVER_");
+        if OF_KEY_VALUE.contains(&id) || is_setting && !ProgramKind::Typed.has(id) {
             return arg.hide(true);
         }
         if let [default] = arg.get_default_values() {
-            arg = arg.clone().default_value(&*named(&default.display()).leak());
+            arg = arg.clone().default_value(&*reworded(default.display()).leak());
         }
-        let help = arg.get_help().map(|help| named(help));
-        help.into_iter().fold(arg, Arg::help)
+        arg.get_help().map(reworded).into_iter().fold(arg, Arg::help)
     };
-    let about = command.get_about().map(|about| named(about));
-    let after = command.get_after_help().map(|text| named(text));
-    let command = after.into_iter().fold(command, Command::after_help);
-    about.into_iter().fold(command, Command::about).mut_args(flag).mut_subcommands(adapted)
+    let command =
+        command.get_after_help().map(reworded).into_iter().fold(command, Command::after_help);
+    let command = command.get_about().map(reworded).into_iter().fold(command, Command::about);
+    command.mut_args(flag).mut_subcommands(adapted)
+}
+
+fn reworded(text: impl ToString) -> String {
+    let text = ABOUT_KEYS.iter().fold(text.to_string(), |text, part| text.replace(part, ""));
+    let text: String = text.split_inclusive(". ").filter(|it| !it.contains("etcd")).collect();
+    PROGRAM.named_in(&text.replace("key-value store", "state machine"))
 }
 
 impl<M: Versioned> Product for Service<M> {
@@ -154,5 +201,25 @@ impl<M: Versioned> Product for Service<M> {
         }
         let next = "restore the other members from the same file, then start all of them";
         print_text(&format!("{data_dir} holds the state after entry {last}; {next}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn help(mut command: Command) -> String {
+        let own = command.render_long_help().to_string();
+        command.get_subcommands().cloned().map(help).chain([own]).collect()
+    }
+
+    #[test]
+    fn help_of_a_service_does_not_speak_of_the_key_value_server() {
+        let all = Operations::augment_subcommands(Command::new("queue"));
+        let (before, after) = (help(all.clone()), help(adapted(all)));
+        for word in ["etcd", "key-value store", "`txn`", "--quota-bytes"] {
+            assert!(before.contains(word) && !after.contains(word), "{word}: {after}");
+        }
+        assert!(after.contains("Verify a saved snapshot, and show"));
     }
 }

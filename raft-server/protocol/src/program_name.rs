@@ -16,6 +16,11 @@ impl ProgramName {
         self.0.get_or_init(|| name);
     }
 
+    /// The name, if it was set.
+    pub fn chosen(&self) -> Option<&'static str> {
+        self.0.get().copied()
+    }
+
     /// Puts the name into a text of this library that names `raft-server`.
     pub fn named_in(&self, text: &str) -> String {
         text.replace("raft-server", &self.to_string())

@@ -193,6 +193,8 @@ impl Life {
         if introduction.sender.node != from && !is_foreign {
             return;
         }
+        // A peer that was refused learns that it no longer is.
+        let was_old = self.gate.get(from).is_some_and(|it| it.lacks_upgrade(self.own.is_strict));
         let wants_answer = introduction.wants_answer && way == Way::Message;
         self.gate.forget_superseded(&introduction, way, around.shared.identity.cluster);
         let peer = self.gate.entry(from, way, &self.own.in_force.1);
@@ -201,7 +203,7 @@ impl Life {
             Knowledge::Introduced { introduction, standing: Standing::Follower, is_current: true };
         self.judge_peers(around.core);
         self.conclude(around);
-        if wants_answer {
+        if wants_answer || was_old && !self.refuses(from) {
             self.introduce((from, None), Occasion::Other, false, around);
         }
         if way == Way::Message {

@@ -171,6 +171,14 @@ impl Peer {
         }
     }
 
+    /// Whether it was refused only for its release or its versions, when it was last heard.
+    pub(super) fn lacks_upgrade(&self, is_strict: bool) -> bool {
+        matches!(
+            self.conflict(is_strict),
+            Some(Conflict::EarlierRelease | Conflict::Unsupported(_))
+        )
+    }
+
     /// For a message to or from this incarnation. With `leads` the peer acts as a leader or a candidate.
     pub(super) fn passage(
         &self,

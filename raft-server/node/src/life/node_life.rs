@@ -138,6 +138,11 @@ impl Life {
         if self.has_history && self.own.description.is_unused {
             self.weigh_refusals(around);
         }
+        // Followers exchange no messages, so nothing else would show that such a member is upgraded.
+        let Own { is_strict, in_force: (_, members), .. } = &*self.own;
+        let old =
+            self.gate.iter().filter(|it| it.lacks_upgrade(*is_strict) && members.contains(it.node));
+        self.ask_each(Vec::from_iter(old.map(|peer| peer.node)), CONFLICT_TIME, around);
         let (is_simulated, managed) = (shared.is_simulated, shared.managed.as_deref());
         let view = View { core, own: &self.own, gate: &self.gate, now, is_simulated, managed };
         match self.leading.as_mut()?.next_duty(view)? {
@@ -260,6 +265,14 @@ impl Life {
             }
         }
         self.judge_peers(around.core);
+        if self.leading.is_none()
+            && (before.is_strict, &before.agreements) != (own.is_strict, &own.agreements)
+        {
+            // The leader has seen each member upgraded. A follower may not have heard from it since.
+            for peer in self.gate.iter_mut().filter(|it| it.lacks_upgrade(own.is_strict)) {
+                (peer.knowledge, peer.asked_at) = (Knowledge::None, None);
+            }
+        }
         self.conclude(around);
         if has_changed && self.has_history {
             for member in

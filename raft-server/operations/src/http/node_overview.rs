@@ -52,7 +52,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         transfers: status.transfers.iter().map(|it| transfer(raft.node, it)).collect(),
         followers: raft.progress.iter().map(|it| follower(it, &peers)).collect(),
         peers_over_tcp: peers.iter().filter(|it| it.is_over_tcp).map(|it| it.node.get()).collect(),
-        reads: services.reads.or(Some(counters.reads)),
+        reads: services.reads,
         write_times: Some(histogram(&counters.proposal_time, &counters.long_proposals)),
         sync_times: Some(histogram(&counters.persist_time, &counters.long_persists)),
         store: services.store,

@@ -46,7 +46,7 @@ pub trait Observed: fmt::Debug + Send + Sync {
 pub struct MachineFigures {
     /// What an operator has to attend to, although the node is ready.
     pub problem: Option<String>,
-    /// The reads so far, if it does not make each one through the node.
+    /// The reads so far.
     pub reads: Option<u64>,
     /// Its keys and revisions.
     pub store: Option<Store>,

@@ -24,6 +24,7 @@ pub mod tcp_fallback;
 pub use directory::{Directory, Prepared};
 pub use failure::{client_api_failure, open_failure};
 pub use member_list::{MembersOf, difference};
+pub(crate) use open::TYPED_STORE;
 pub use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, Storage, check_data, check_formats,
     new_record, wait_until_closed,

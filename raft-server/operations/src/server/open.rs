@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use raft_core::{Identity, LogIndex, Membership};
 use raft_server_node::HistoryId;
 use raft_server_protocol::program_name::PROGRAM;
-use raft_storage::data_directory::{self, DirectoryLock, Stage, wait_until_unlocked};
+use raft_storage::data_directory::{self, DirectoryLock, IdentityFile, Stage, wait_until_unlocked};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
 use super::failure::{open_failure, yielded_before};
@@ -29,6 +29,9 @@ pub const LOG_DIRECTORY: &str = "log";
 pub const STORE_DIRECTORY: &str = "store";
 /// The directory of the snapshots inside the data directory.
 pub const SNAPSHOT_DIRECTORY: &str = "snapshots";
+
+/// The kind in the identity file of a typed program's store.
+pub(crate) const TYPED_STORE: &str = "typed-state-machine";
 
 /// How a program keeps its state machine in a data directory.
 pub trait Storage: Clone + Send + 'static {
@@ -151,11 +154,17 @@ impl<M> Opened<M> {
 
 /// Checks the format and the owner of every store before one is opened, because that writes to it: a
 /// release that does not support one of the formats changes nothing.
-pub fn check_formats(
-    storage: &impl Storage,
+pub fn check_formats<S: Storage>(
+    storage: &S,
     data_dir: &Path,
     identity: &Identity,
 ) -> Result<(), Failure> {
+    let kind = IdentityFile::kind_in(&data_dir.join(STORE_DIRECTORY)).ok().flatten();
+    if kind.is_some_and(|kind| (kind == TYPED_STORE) != (S::KIND == ProgramKind::Typed)) {
+        let text =
+            format!("{} has the data of another program: correct data_dir", data_dir.display());
+        return Err(Failure::new(Exit::Config, text));
+    }
     node_log::identity_of(&data_dir.join(LOG_DIRECTORY)).map_err(|e| open_failure(&e))?;
     storage.check(data_dir, identity)?;
     FileSnapshotStore::check(data_dir.join(SNAPSHOT_DIRECTORY), identity)

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft_core::{LogIndex, NodeId, ReadConsistency, RoleKind};
 use raft_server_node::{ChangeMembershipError, NodeHandle, ProposeError, ReadError, TransferError};
+use raft_server_protocol::settings::retention_change;
 use raft_server_protocol::wire::{
     Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
     SnapshotResponse,
@@ -66,6 +67,9 @@ impl Administration {
                 self.change_membership(change.clone(), *if_version).await
             }
             RequestBody::Settings => ResponseBody::Settings(settings::report(node).await),
+            RequestBody::ChangeSettings { changes, .. } if retention_change(changes).is_some() => {
+                invalid(&"only the key-value server has that setting")
+            }
             RequestBody::ChangeSettings { changes, if_version } => {
                 let changed = settings::change(node, changes, *if_version).await;
                 changed.map_or_else(|error| invalid(&error), |it| self.membership_changed(it))

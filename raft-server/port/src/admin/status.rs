@@ -18,6 +18,11 @@ pub async fn status(
         (None, None) => node
             .contradiction()
             .map(|found| found.to_string())
+            .or_else(|| {
+                node.exclusion()
+                    .and_then(|_| node.refused_snapshots().pop())
+                    .map(|it| it.to_string())
+            })
             .or_else(|| node.exclusion().map(|found| node.describe(&HostFinding::Excluded(found))))
             .or(state_problem)
             .or_else(|| space.as_ref().and_then(SpaceReport::problem)),

@@ -10,6 +10,7 @@ pub struct Usage {
     pub(crate) charged_bytes_peak: AtomicU64,
     pub(crate) waits: AtomicU64,
     pub(crate) request_waits: AtomicU64,
+    pub(crate) queries: AtomicU64,
 }
 
 impl Usage {

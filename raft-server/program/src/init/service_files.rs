@@ -12,6 +12,9 @@ const INSTALL_SCRIPT: &str = include_str!("install-node.sh");
 
 /// Adds them to the directory of a node.
 pub(super) fn add_service_files(directory: &Path, files: &mut NewFiles) {
-    files.add(directory.join(format!("{PROGRAM}.service")), PROGRAM.named_in(UNIT), PUBLIC);
+    let unit = PROGRAM.named_in(UNIT);
+    let unit =
+        if PROGRAM.chosen().is_some() { unit.replace("key-value store", "service") } else { unit };
+    files.add(directory.join(format!("{PROGRAM}.service")), unit, PUBLIC);
     files.add(directory.join("install.sh"), PROGRAM.named_in(INSTALL_SCRIPT), EXECUTABLE);
 }

@@ -63,8 +63,10 @@ pub struct ConnectionValues {
 pub enum ConnectionError {
     #[error(
         "no cluster is given: start one with `{PROGRAM} dev` in this directory, name a client \
-         file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `{PROGRAM} init`, or set --endpoints, --cacert, --cert and --key; \
-         for a cluster that runs as etcd, give `status`, `explain`, `backup` or `record save` the --endpoints of etcdctl"
+         file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `{PROGRAM} init`, or set --endpoints, --cacert, --cert and --key{}",
+        about_etcd(
+            "; for a cluster that runs as etcd, give `status`, `explain`, `backup` or `record save` the --endpoints of etcdctl"
+        )
     )]
     NoFile,
     #[error(
@@ -74,7 +76,8 @@ pub enum ConnectionError {
     OnlyEtcdPort,
     #[error(
         "`{0}` is not the address of a node: write HOST:PORT with the client port of the node, such as \
-         10.0.0.1:7001. {NATIVE_ONLY}"
+         10.0.0.1:7001. {note}",
+        note = about_etcd(NATIVE_ONLY)
     )]
     EtcdUrl(String),
     #[error(transparent)]
@@ -224,7 +227,8 @@ impl ConnectionArgs {
 /// Whether the environment names a cluster for etcdctl.
 fn has_etcdctl_variables() -> bool {
     let names = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_USER"];
-    names.iter().any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+    PROGRAM.chosen().is_none()
+        && names.iter().any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
 }
 
 /// The addresses without blanks around them, and without empty ones after a comma. An address in the form
@@ -255,6 +259,11 @@ fn is_host(text: &str) -> bool {
         return inside.unwrap_or(text).parse::<Ipv6Addr>().is_ok();
     }
     !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '/')
+}
+
+/// Only `raft-server` has etcd ports.
+fn about_etcd(text: &str) -> &str {
+    if PROGRAM.chosen().is_some() { "" } else { text }
 }
 
 #[cfg(test)]
