@@ -101,7 +101,7 @@ impl Three {
         if self.site.nodes.contains_key(&id) {
             self.site.stop(&[id]).await;
         }
-        self.site.keeps_nothing_for_followers = true;
+
         let snapshots = SnapshotOptions::new(self.snapshots.entry(id).or_default().restarted());
         let builder = self.site.builder(id).bootstrap(voters(&[1, 2, 3])).snapshots(snapshots);
         builder.digest_interval(4.try_into().unwrap())
@@ -149,8 +149,24 @@ impl Three {
         Ok(decode(&self.node(at).execute(Some(id), &encode(&New::Add)?).await?)?)
     }
 
+    /// The transport sends snapshots on real threads, so the limit is in real time.
+    async fn until_caught_up(&self) {
+        let began = std::time::Instant::now();
+        loop {
+            sleep(LONG / 10).await;
+            let all =
+                futures_util::future::join_all(self.site.nodes.values().map(NodeHandle::status))
+                    .await;
+            if all.iter().all(|it| it.raft.applied_index == all[0].raft.last_log.index) {
+                return;
+            }
+            assert!(began.elapsed() < 6 * LONG, "{all:?}");
+        }
+    }
+
     /// The sum, which every running member must have.
     async fn sum(&self) -> u64 {
+        self.until_caught_up().await;
         let mut sums = Vec::new();
         for (&id, node) in &self.site.nodes {
             sums.push(self.typed(id).read(&()).await.unwrap());
@@ -400,6 +416,7 @@ async fn command_on_disk_is_executed_once_under_random_power_failures() {
         let (disks, mut rng) = (Disk::three(), Prng::new(seed));
         let mut below = |end: usize| usize::try_from(rng.next_u64() % end as u64).unwrap();
         let mut three = Three::of(|id| disks[&id].machine()).await;
+        three.site.keeps_nothing_for_followers = true;
         let (session, switch) = (three.open().await, 1 + below(20) as u64);
         assert!(three.typed(1).propose(&New::Clear).await.is_err());
         for serial in 1..=20 {
@@ -416,12 +433,14 @@ async fn command_on_disk_is_executed_once_under_random_power_failures() {
             sleep(LONG).await;
             assert_eq!(three.add(other, id).await, Ok(count));
             if below(3) == 0 {
+                three.until_caught_up().await;
                 for node in three.site.nodes.values() {
                     node.compact().await.unwrap();
                 }
             }
             disks[&victim].lose_power(&mut below);
             three.restart(victim, disks[&victim].machine()).await;
+            three.until_caught_up().await;
             installs += three.node(victim).status().await.counters.snapshots_restored;
             match three.add(victim, id).await {
                 Err(CommandError::OutputNotKept) => outputs_lost += 1,

@@ -217,7 +217,7 @@ mod tests {
     fn help_of_a_service_does_not_speak_of_the_key_value_server() {
         let all = Operations::augment_subcommands(Command::new("queue"));
         let (before, after) = (help(all.clone()), help(adapted(all)));
-        for word in ["etcd", "key-value store", "`txn`", "--quota-bytes"] {
+        for word in ["etcd", "key-value", "`txn`", "--quota-bytes"] {
             assert!(before.contains(word) && !after.contains(word), "{word}: {after}");
         }
         assert!(after.contains("Verify a saved snapshot, and show"));
