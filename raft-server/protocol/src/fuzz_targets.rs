@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::commands::{Command, KeyRange, Limits, Output, Query, QueryResult};
 use crate::wire::samples::{requests, responses};
 use crate::wire::{
-    AnyRequest, Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response,
+    AnyRequest, Call, ClientHello, FrameReader, LeaseId, Reply, RequestBody, Response,
     ResponseBody, SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible,
     read_shared_message, write_frame,
 };
@@ -179,6 +179,7 @@ mod tests {
     use super::*;
     use crate::commands::{Op, Put, Txn, TxnOp};
     use crate::wire::REQUEST_BYTES_MAX;
+    use crate::wire::Request;
 
     #[test]
     fn altered_messages_are_refused_or_survive_another_round() {
