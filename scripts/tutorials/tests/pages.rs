@@ -78,7 +78,7 @@ fn setup() -> String {
     let tests = std::env::current_exe().unwrap();
     let queue = env!("CARGO_BIN_EXE_queue-tutorial-1").trim_end_matches('1');
     format!(
-        "export RAFT_TIMEOUT=30; queue='{queue}' cargo='{cargo}' program='{program}' tests='{}'{CARGO}",
+        "export RAFT_TIMEOUT=30 no_proxy='*'; queue='{queue}' cargo='{cargo}' program='{program}' tests='{}'{CARGO}",
         tests.display()
     )
 }

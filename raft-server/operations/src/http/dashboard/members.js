@@ -38,7 +38,7 @@ function showMembers(cluster) {
     total("Compacted", count(highest("compact_revision"))),
     total("Leases", count(cluster.leases)),
     total("Watches", count(cluster.watches)),
-  ]);
+  ].slice(0, stores.length ? undefined : 2));
 }
 
 function memberRow(member, cluster) {
