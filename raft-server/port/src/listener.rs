@@ -136,10 +136,9 @@ impl Port {
             debug!(target: TARGET, "closing client connections with requests in flight");
         }
     }
-}
 
-impl Drop for Port {
-    fn drop(&mut self) {
+    /// Closes the port and every connection at once.
+    pub fn close(&self) {
         if let Some(endpoint) = &self.endpoint {
             endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
         }
@@ -147,6 +146,12 @@ impl Drop for Port {
         if let Some(space_watch) = &self.space_watch {
             space_watch.abort();
         }
+    }
+}
+
+impl Drop for Port {
+    fn drop(&mut self) {
+        self.close();
     }
 }
 

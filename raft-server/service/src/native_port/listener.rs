@@ -90,6 +90,13 @@ impl ClientApi {
     }
 }
 
+/// The port closes before its services end.
+impl Drop for ClientApi {
+    fn drop(&mut self) {
+        self.port.close();
+    }
+}
+
 fn services_config(config: &ClientApiConfig) -> ServicesConfig {
     ServicesConfig {
         cluster: config.cluster,
