@@ -3,6 +3,7 @@
 //!
 //! | to | see |
 //! | --- | --- |
+//! | test a typed state machine, its clients and its tasks, in one call | `service` |
 //! | control messages, disks, crashes, links and time | [`Cluster`] |
 //! | do the same with whole nodes: their threads, snapshots and handles | `Cluster::whole_nodes` |
 //! | select messages | [`Selector`] |
@@ -178,6 +179,8 @@ mod run_statistics;
 pub mod script;
 pub mod seeds;
 mod selector;
+#[cfg(feature = "nodes")]
+pub mod service;
 mod sim_node;
 #[cfg(feature = "nodes")]
 mod simulation;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::hash::Hash;
 use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
@@ -14,6 +14,8 @@ use raft_core::ports::{
     StorageFailure,
 };
 use raft_core::{LogId, LogIndex};
+#[cfg(feature = "nodes")]
+use raft_server_node::typed::{EncodingError, Versioned};
 use tempfile::TempDir;
 
 /// The directory of a disk that the state machine uses, and its copy that a crash leaves.
@@ -30,6 +32,8 @@ const DURABLE: &str = "durable";
 #[derive(Debug)]
 pub struct MachineDisks<K = ()> {
     disks: Mutex<HashMap<K, Disk>>,
+    /// Where the directories are, if not in the temporary directory.
+    parent: Option<PathBuf>,
 }
 
 /// A state machine on one of [`MachineDisks`]. It dereferences to the state machine.
@@ -47,6 +51,8 @@ struct Disk {
     /// The state machine and its captured states hold it, too.
     directory: Arc<TempDir>,
     is_wiped: bool,
+    /// Whether the next state machine also finds what was not durable.
+    is_kept: bool,
 }
 
 /// A captured state, which may keep files of its state machine open.
@@ -88,12 +94,20 @@ impl<K: Hash + Eq> MachineDisks<K> {
         }
         let directory = match earlier.filter(|disk| !disk.is_wiped) {
             Some(disk) => Arc::clone(&disk.directory),
-            None => Arc::new(TempDir::new()?),
+            None => Arc::new(self.parent.as_ref().map_or_else(TempDir::new, TempDir::new_in)?),
         };
         let durable = directory.path().join(DURABLE);
         fs::create_dir_all(&durable)?;
-        replace(&directory.path().join(CURRENT), &durable)?;
-        disks.insert(node, Disk { directory: Arc::clone(&directory), is_wiped: false });
+        let current = directory.path().join(CURRENT);
+        if earlier.is_some_and(|disk| disk.is_kept) {
+            replace(&durable, &current)?;
+        } else {
+            replace(&current, &durable)?;
+        }
+        disks.insert(
+            node,
+            Disk { directory: Arc::clone(&directory), is_wiped: false, is_kept: false },
+        );
         Ok(directory)
     }
 
@@ -102,9 +116,23 @@ impl<K: Hash + Eq> MachineDisks<K> {
     }
 }
 
+#[cfg(feature = "nodes")]
+impl<K: Hash + Eq> MachineDisks<K> {
+    pub(crate) fn within(parent: &Path) -> Self {
+        Self { parent: Some(parent.into()), ..Self::default() }
+    }
+
+    /// The process of this node has ended without a power failure: the next state machine finds all its writes.
+    pub(crate) fn keep(&self, node: &K) {
+        if let Some(disk) = self.disks().get_mut(node) {
+            disk.is_kept = true;
+        }
+    }
+}
+
 impl<K> Default for MachineDisks<K> {
     fn default() -> Self {
-        Self { disks: Mutex::default() }
+        Self { disks: Mutex::default(), parent: None }
     }
 }
 
@@ -205,6 +233,25 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
     ) -> Result<(), StorageFailure> {
         self.machine.restore(applied, source)?;
         self.keep_durable().map(drop)
+    }
+}
+
+#[cfg(feature = "nodes")]
+impl<M: Versioned> Versioned for MachineOnDisk<M> {
+    type Requests = M::Requests;
+    const VERSION_MAX: u32 = M::VERSION_MAX;
+    const IS_ON_DISK: bool = M::IS_ON_DISK;
+
+    fn version(&self) -> u32 {
+        self.machine.version()
+    }
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        M::check(version, command)
+    }
+
+    fn upgrade(&mut self, id: LogId) -> Result<(), ApplyError> {
+        self.machine.upgrade(id)
     }
 }
 

@@ -22,6 +22,7 @@ mod scenario_files;
 mod scenario_grammar;
 mod scenario_registry;
 mod seeds;
+mod service;
 mod swarm;
 mod trace;
 #[cfg(feature = "nodes")]

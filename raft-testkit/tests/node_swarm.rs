@@ -164,7 +164,7 @@ fn failing_run_becomes_a_short_plan_that_repeats_it() {
     let failure = failure.expect("nodes restore snapshots in every run");
     let first = failure.plan.clone();
     let failure = swarm.shrink(failure);
-    assert!(failure.violation.starts_with("histories are linearizable"), "{failure}");
+    assert!(failure.violation.starts_with("all nodes return the same outputs"), "{failure}");
     assert!(
         5 * failure.plan.faults.len() <= first.faults.len(),
         "{} of {}",
@@ -189,7 +189,7 @@ fn failure_that_does_not_repeat_is_reported() {
     let only_once = move || Misrestored { lost: lost.swap(0, Ordering::Relaxed) };
     let swarm = NodeSwarm::of_seeds(0..1).workload(only_once);
     let failure = swarm.shrink(swarm.search().1.expect("the first run fails"));
-    assert!(failure.violation.starts_with("histories are linearizable"), "{failure}");
+    assert!(failure.violation.starts_with("all nodes return the same outputs"), "{failure}");
     assert!(failure.violation.ends_with("the run is not deterministic"), "{failure}");
     failure.save().expect("a trace without records can be written");
 }

@@ -9,7 +9,10 @@ fn main() -> io::Result<()> {
     let service = page("service")?;
     let file = |name| blocks(&service, &format!("<!-- src/{name}.rs -->\n```rust"));
     let upgraded = blocks(&service, "```diff\n").split("@@\n").fold(file("main"), with_hunk);
+    let tests = blocks(&source("docs/testing/services.md")?, "<!-- src/tests.rs -->\n```rust");
     let files = [
+        ("planted.rs", planted(&file("v1"), &tests)?),
+        ("tests.rs", tests),
         ("v1.rs", file("v1")),
         ("v2.rs", file("v2")),
         ("queue_1.rs", file("main")),
@@ -24,9 +27,33 @@ fn main() -> io::Result<()> {
 }
 
 fn page(name: &str) -> io::Result<String> {
-    let path = format!("../../docs/getting-started/{name}-tutorial.md");
+    source(&format!("docs/getting-started/{name}-tutorial.md"))
+}
+
+fn source(path: &str) -> io::Result<String> {
+    let path = format!("../../{path}");
     println!("cargo::rerun-if-changed={path}");
     fs::read_to_string(path)
+}
+
+/// A module for each bug, with the changed program and the description of its test.
+fn planted(queue: &str, queue_tests: &str) -> io::Result<String> {
+    let example = |file| source(&format!("raft-server/sqlite-example/{file}.rs"));
+    let database = example("src/database")?.replace("crate::sql", "super::super::sql");
+    let database_tests = example("tests/service")?.replace("sqlite_example::", "super::v1::");
+    let mut modules = format!("mod sql {{ {} }}", example("src/sql")?);
+    for bug in source("scripts/tutorials/tests/planted/bugs.diff")?.split("=== ").skip(1) {
+        let (head, hunks) = bug.split_once('\n').expect("a bug has a name and hunks");
+        let (name, code, tests) = match head.strip_prefix("sqlite ") {
+            Some(name) => (name, &*database, &*database_tests),
+            None => (head.trim_start_matches("queue "), queue, queue_tests),
+        };
+        let code = hunks.split("@@\n").fold(code.to_owned(), with_hunk);
+        let (test, _) = tests.split_once("#[test]").expect("the description comes first");
+        modules +=
+            &format!("pub mod {name} {{ pub mod v1 {{ {code} }} pub mod test {{ {test} }} }}");
+    }
+    Ok(modules)
 }
 
 /// The content of all blocks that begin like this.

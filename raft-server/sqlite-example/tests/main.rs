@@ -3,4 +3,5 @@
 mod kit;
 mod nodes;
 mod processes;
+mod service;
 mod statements;

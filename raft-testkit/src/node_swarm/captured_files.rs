@@ -73,11 +73,16 @@ fn label(state: &[u8], format: &str) -> [u8; 8] {
     hasher.finish().to_be_bytes()
 }
 
-/// A name that nothing has. In memory if possible: a restore syncs its files.
+/// Where temporary files go. In memory if possible: they are synced.
+pub(super) fn quick_directory() -> PathBuf {
+    let memory = Path::new("/dev/shm");
+    if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() }
+}
+
+/// A name that nothing has.
 fn new_directory() -> PathBuf {
     static CREATED: AtomicU64 = AtomicU64::new(0);
-    let memory = Path::new("/dev/shm");
-    let parent = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
+    let parent = quick_directory();
     loop {
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("raft-testkit-{}-{number}", std::process::id()));

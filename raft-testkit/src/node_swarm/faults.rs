@@ -49,7 +49,7 @@ impl Faults {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the machine has caused the others")]
-    async fn cause(self, planned: PlannedFault) {
+    pub(super) async fn cause(self, planned: PlannedFault) {
         let PlannedFault { at_millis, node, fault } = planned;
         self.shared.count(|count| count_fault(&mut count.inputs, &fault));
         let may_stop_node = matches!(fault, Fault::FailNext { .. } | Fault::FullDisk { .. });

@@ -1,7 +1,8 @@
-//! What the rules about fencing, streams of commands, digests, first states and restarts need to know.
+//! What the rules about fencing, streams of commands, outputs, digests, first states and restarts need to know.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use raft_core::ports::BootstrapFingerprint;
 use raft_core::{LogId, LogIndex, NodeId, Term};
 
@@ -15,6 +16,8 @@ pub(super) struct HandleRecords {
     pub(super) flushed: BTreeMap<NodeId, LogId>,
     /// What the state machine on the present disk of each node has reported as durable.
     pub(super) durable: BTreeMap<NodeId, LogIndex>,
+    /// The first output of each command, and the node that has returned it.
+    outputs: BTreeMap<LogIndex, (NodeId, Bytes)>,
     /// Whether the cluster began with a state.
     pub(super) has_first_state: bool,
     /// The bootstrap fingerprint that the nodes have stated.
@@ -50,6 +53,19 @@ impl HandleRecords {
         }
         (self.has_first_state && !self.with_first_state.contains(&node)).then(|| {
             ("every node has the first state", format!("node {node} applies entry {id} without it"))
+        })
+    }
+
+    /// Describes an output that differs from the first one of its command.
+    pub(super) fn on_output(
+        &mut self,
+        node: NodeId,
+        index: LogIndex,
+        output: &Bytes,
+    ) -> Option<String> {
+        let (other, first) = self.outputs.entry(index).or_insert_with(|| (node, output.clone()));
+        (first != output).then(|| {
+            format!("at entry {index} node {other} returned {first:?}, and node {node} {output:?}")
         })
     }
 

@@ -13,6 +13,8 @@
 //! assert_eq!(statistics.runs, 4);
 //! ```
 //!
+//! For a typed state machine, [`ServiceTest`](crate::service::ServiceTest) needs less code and checks every result.
+//!
 //! # What a run does
 //!
 //! Clients write and read while faults happen: processes crash, also in the middle of a write to their
@@ -37,11 +39,10 @@
 //! # What is checked
 //!
 //! - After each step of a core, the rules that a [`Cluster`](crate::Cluster) checks as well ([`Rule`](crate::Rule)),
-//!   the model among them, without those about leases, settings, outputs and what clients see of reads. The history
-//!   of the clients covers reads and outputs.
-//! - No two nodes apply different entries at one index (state machine safety, Raft §5.4.3).
+//!   the model among them, without those about leases, settings and what clients see of reads.
+//! - No two nodes apply different entries at one index (state machine safety, Raft §5.4.3), or return different outputs.
 //! - A state machine that is opened again has what it reported as durable, and gets no command that it has.
-//! - The history of the clients is linearizable, also with [reads beside the state machine](Workload::reader). What was
+//! - The numbers of writes that the clients see are linearizable, also with [reads beside the state machine](Workload::reader). What was
 //!   acknowledged took effect once; what was refused did not; what has an unknown outcome took effect at most once.
 //! - After the faults a write succeeds and all nodes agree within a bounded time.
 //! - A majority that is connected accepts writes soon, whatever the others do.
@@ -110,6 +111,7 @@ mod observers;
 mod operator;
 mod plan;
 mod planned_change;
+mod program;
 mod promotion_records;
 mod removal;
 mod replayed;
@@ -119,6 +121,7 @@ mod rival_memberships;
 mod run;
 mod runner;
 mod scheduler;
+pub(crate) mod service;
 mod settings;
 mod shared;
 mod shrink;

@@ -1,32 +1,24 @@
 //! The nodes of a run: their machines, what is on their disks, and the processes that run.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use raft_core::ports::BootstrapFingerprint;
+use raft_core::ports::{BootstrapFingerprint, StorageFailure};
 use raft_core::{
-    ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
+    ClusterId, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
-use raft_server_node::{
-    Leadership, Node, NodeBuilder, NodeHandle, RecordingOptions, SnapshotOptions, StopReason,
-};
+use raft_server_node::{Leadership, NodeBuilder, NodeHandle, SnapshotOptions, StopReason};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
-use super::embedder::Embedder;
 use super::machines::Machines;
 use super::members::Members;
-use super::observed::ObservedNode;
 use super::observer::Observer;
-use super::observers::Observers;
-use super::plan::NodePlan;
-use super::replayed;
-use super::settings::{has_history, queue_limits, random_settings};
+use super::program::Program;
 use super::shared::Shared;
 use super::workload::Workload;
-use crate::simulation::{Machine, Port, Snapshots, is_simulated};
+use crate::simulation::{Machine, Snapshots, is_simulated};
 
 /// The incarnation of the nodes that begin a run.
 const FIRST_INCARNATION: Incarnation = Incarnation(1);
@@ -35,11 +27,8 @@ const FIRST_INCARNATION: Incarnation = Incarnation(1);
 pub(super) struct Nodes {
     shared: Arc<Shared>,
     pub(super) machines: Machines,
-    observer: Arc<Observer>,
-    pub(super) workload: Arc<dyn Workload>,
+    program: Arc<dyn Program>,
     log_faults: bool,
-    command_faults: bool,
-    recording: RecordingOptions,
     places: BTreeMap<NodeId, Place>,
 }
 
@@ -75,33 +64,17 @@ struct Process {
 }
 
 impl Nodes {
-    pub(super) fn new(
-        shared: &Arc<Shared>,
-        observer: &Arc<Observer>,
-        plan: &NodePlan,
-        workload: Arc<dyn Workload>,
-    ) -> Self {
+    /// With `log_faults` some writes to the logs fail.
+    pub(super) fn new(machines: Machines, program: Arc<dyn Program>, log_faults: bool) -> Self {
         let place = |id| {
             let place = Place {
                 disks: tokio::sync::Mutex::new(Disks::empty(FIRST_INCARNATION)),
                 process: Mutex::default(),
             };
-            (NodeId(id), place)
+            (id, place)
         };
-        let places = (1..=plan.nodes).map(place).collect();
-        let observers = Observers::One(Arc::clone(observer));
-        Self {
-            shared: Arc::clone(shared),
-            machines: Machines::new(shared, plan.nodes, observers, plan.conditions)
-                .with_history(has_history(plan.seed)),
-            observer: Arc::clone(observer),
-            workload,
-            log_faults: plan.log_faults,
-            command_faults: plan.command_faults,
-            recording: RecordingOptions::in_memory()
-                .memory_bytes_max(replayed::ring_bytes(plan.seed)),
-            places,
-        }
+        let places = machines.ids().into_iter().map(place).collect();
+        Self { shared: Arc::clone(&machines.shared), machines, program, log_faults, places }
     }
 
     /// One of the nodes.
@@ -136,34 +109,24 @@ impl Nodes {
             (Arc::clone(&self.machines.network), Arc::clone(self.machines.get(node)));
         machine.start().await;
         let identity = (node, disks.incarnation);
-        let config = self.config(node, disks.incarnation);
-        let opened = match self.workload.open(config.identity()) {
-            Ok(opened) => opened,
+        let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), disks.incarnation);
+        let builder = match self
+            .program
+            .builder(Identity { cluster, group, node, incarnation }, &machine)
+        {
+            Ok(builder) => self.with_beginning(builder, incarnation),
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
         };
         let shared = Arc::clone(&self.shared);
-        let host = machine.with(ObservedNode {
-            node,
-            machine: Arc::clone(&machine),
-            shared: Arc::clone(&shared),
-            observer: Arc::clone(&self.observer),
-            fails: self.command_faults,
-            stored: Arc::default(),
-        });
         // This process finds no damage: it may need a snapshot to start.
         let store = Snapshots::new(&machine, Arc::new(disks.snapshots.restarted()));
         let snapshots = Arc::downgrade(&store);
-        let started = self
-            .builder(disks.incarnation)
+        let started = builder
             // A clock may run at half the rate, and clients wait for 5 seconds.
             .response_time_max(Duration::from_secs(2))
             .shutdown_time_max(Duration::from_secs(1))
-            .queues(queue_limits(config.election_timeout_min))
-            .config(config)
             .store(self.machines.open_log(node, &disks.log, self.log_faults))
             .snapshots(self.machines.measuring(node)(SnapshotOptions::shared(store)))
-            .state_machine(Port::new(&host, Some(opened)))
-            .simulated(host)
             .connect(move |inbox| {
                 check_fingerprint(&shared, identity, inbox.bootstrap_fingerprint());
                 Ok(network.join(identity, machine, inbox))
@@ -181,14 +144,9 @@ impl Nodes {
         }
     }
 
-    fn builder(&self, incarnation: Incarnation) -> NodeBuilder {
-        let (has_first_state, differing) =
-            self.shared.records(|all| (all.has_first_state, all.differing));
-        // With a digest of every entry, all nodes have one to compare at the end.
-        let interval = NonZeroU64::MIN.saturating_add(if differing.is_some() { 0 } else { 15 });
-        let builder = Node::builder().digest_interval(interval).recording(self.recording.clone());
+    fn with_beginning(&self, builder: NodeBuilder, incarnation: Incarnation) -> NodeBuilder {
         let membership = bootstrap_membership(self.places.len() as u64);
-        match self.workload.first_state().filter(|_| has_first_state) {
+        match self.program.first_state() {
             Some(state) => builder.bootstrap_from(membership, |_| Ok(Box::new(state))),
             None if incarnation == FIRST_INCARNATION => builder.bootstrap(membership),
             None => builder,
@@ -204,8 +162,7 @@ impl Nodes {
             process.snapshots = snapshots;
             process.starts
         };
-        let embedder = Embedder { shared: Arc::clone(&self.shared), node, handle: handle.clone() };
-        self.machines.get(node).spawn(Box::pin(embedder.run()));
+        self.program.on_started(self.machines.get(node), &handle);
         tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
         tokio::spawn(Arc::clone(self).watch(node, start, handle));
     }
@@ -227,7 +184,7 @@ impl Nodes {
             all.latecomers.insert(node);
             all.durable.remove(&node);
         });
-        self.observer.on_wiped(node, disks.incarnation);
+        self.observer().on_wiped(node, disks.incarnation);
         disks.incarnation
     }
 
@@ -242,20 +199,14 @@ impl Nodes {
         if !matches!(reason, StopReason::RuntimeEnded | StopReason::Shutdown) {
             self.shared.log(format_args!("node {node} stops: {reason}"));
             if !is_simulated(&reason) {
-                self.shared.violate("only faults stop nodes", &format!("node {node}: {reason:?}"));
+                let observed = format!("node {node}: {}", StorageFailure::of(reason).reason);
+                self.shared.violate("only faults stop nodes", &observed);
             }
         }
         let mut process = self.process(node);
         if process.starts == start {
             process.running = None;
         }
-    }
-
-    fn config(&self, node: NodeId, incarnation: Incarnation) -> Config {
-        let (cluster, group) = (ClusterId(1), GroupId(0));
-        let identity = Identity { cluster, group, node, incarnation };
-        Config::new(identity, self.shared.below(u64::MAX), random_settings(&self.shared))
-            .expect("the settings of the runs are valid")
     }
 
     fn process(&self, node: NodeId) -> MutexGuard<'_, Process> {
@@ -277,11 +228,11 @@ impl Members for Nodes {
     }
 
     fn observer(&self) -> &Observer {
-        &self.observer
+        self.program.observer()
     }
 
     fn workload(&self) -> &dyn Workload {
-        &*self.workload
+        self.program.workload().expect("clients that count writes run only with a workload")
     }
 }
 

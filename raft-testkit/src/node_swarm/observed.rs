@@ -96,6 +96,12 @@ impl Harness for ObservedNode {
         true
     }
 
+    fn on_output(&self, index: LogIndex, output: &Bytes) {
+        if let Some(observed) = self.shared.records(|all| all.on_output(self.node, index, output)) {
+            self.shared.violate("all nodes return the same outputs", &observed);
+        }
+    }
+
     fn on_flushed(&self, applied: LogId) {
         self.shared.records(|all| all.flushed.insert(self.node, applied));
     }

@@ -11,13 +11,17 @@ use tokio::time::{sleep, timeout};
 use super::clients::Client;
 use super::conditions::Conditions;
 use super::faults::Faults;
+use super::machines::Machines;
 use super::members::Members;
 use super::nodes::{Nodes, bootstrap_membership};
 use super::observed::digest_of;
 use super::observer::Observer;
+use super::observers::Observers;
 use super::operator::Operator;
 use super::plan::NodePlan;
+use super::program::WorkloadProgram;
 use super::replayed;
+use super::settings::has_history;
 use super::shared::Shared;
 use super::statistics::NodeStatistics;
 use super::workload::Workload;
@@ -99,7 +103,11 @@ async fn run_in(
     plan: &NodePlan,
     workload: Arc<dyn Workload>,
 ) {
-    let nodes = Arc::new(Nodes::new(shared, observer, plan, workload));
+    let observers = Observers::One(Arc::clone(observer));
+    let machines = Machines::new(shared, plan.nodes, observers, plan.conditions)
+        .with_history(has_history(plan.seed));
+    let program = WorkloadProgram::new(shared, observer, plan, workload);
+    let nodes = Arc::new(Nodes::new(machines, Arc::new(program), plan.log_faults));
     nodes.start_all().await;
 
     let history = Arc::new(History::default());
@@ -133,7 +141,7 @@ async fn run_in(
     }
     recover(&nodes, &client(plan.clients + 3)).await;
     notice_divergence(shared, &nodes).await;
-    let digest_of = |number| digest_of(&nodes.workload.write(number));
+    let digest_of = |number| digest_of(&nodes.workload().write(number));
     let effects = (1..).zip(shared.applied_commands());
     if let Some(contradiction) = history.contradictions(effects, digest_of).first() {
         shared.violate("histories are linearizable", &contradiction.to_string());

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{SnapshotSource, StateCheck, StateDigest, StorageFailure};
+use raft_core::ports::{QueryError, SnapshotSource, StateCheck, StateDigest, StorageFailure};
 use raft_core::{Effect, Input, LogId, LogIndex, Node, Persist};
 use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 
@@ -54,6 +54,16 @@ pub(crate) trait Harness: Send + Sync + 'static {
     }
 
     fn on_output(&self, _index: LogIndex, _output: &Bytes) {}
+
+    fn on_answer(&self, _query: &Bytes, _answer: &Result<Bytes, QueryError>) {}
+
+    /// The state is about to be migrated to the next version.
+    fn on_upgrade(&self, _id: LogId) {}
+
+    /// Whether it gets a [digest](Self::digest) after every flush and restore, and not only when the node needs one.
+    fn wants_digests(&self) -> bool {
+        false
+    }
 
     fn on_flushed(&self, _applied: LogId) {}
 

@@ -9,7 +9,7 @@ use raft_core::ports::{
 };
 use raft_core::{Entry, LogId, LogIndex, Persist, PersistId, Recovered};
 
-use super::host::Host;
+use super::host::{Harness, Host};
 use super::port_faults::SIMULATED_FAULT;
 use crate::port_call::PortCall;
 
@@ -32,7 +32,11 @@ impl<T> Port<T> {
         std::mem::swap(&mut *self.port(), port);
     }
 
-    fn with<R>(&self, call: impl FnOnce(&mut T) -> R) -> R {
+    pub(crate) fn harness(&self) -> &dyn Harness {
+        &*self.host.harness
+    }
+
+    pub(crate) fn with<R>(&self, call: impl FnOnce(&mut T) -> R) -> R {
         call(self.port().as_mut().expect("a node calls its ports only on its tasks"))
     }
 
@@ -50,6 +54,12 @@ impl<T> Port<T> {
 
     fn begin_on_state(&self, call: PortCall) -> Result<(), StorageFailure> {
         self.host.machine.faults().begin(call).map_err(|reason| StorageFailure { reason })
+    }
+}
+
+impl<M: StateMachine> Port<M> {
+    fn offer_digest(&mut self) -> Result<(), StorageFailure> {
+        if self.harness().wants_digests() { self.state_digest().map(drop) } else { Ok(()) }
     }
 }
 
@@ -165,7 +175,7 @@ impl<M: StateMachine> StateMachine for Port<M> {
         self.with(|machine| machine.flush(applied))?;
         self.host.machine.faults().state_at = Some(applied);
         self.host.harness.on_flushed(applied);
-        Ok(())
+        self.offer_digest()
     }
 
     fn staged_bytes(&self) -> u64 {
@@ -178,7 +188,9 @@ impl<M: StateMachine> StateMachine for Port<M> {
 
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         self.begin_on_state(PortCall::Query).map_err(|it| QueryError { reason: it.reason })?;
-        self.with(|machine| machine.query(query))
+        let answer = self.with(|machine| machine.query(query));
+        self.host.harness.on_answer(query, &answer);
+        answer
     }
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
@@ -220,6 +232,6 @@ impl<M: StateMachine> StateMachine for Port<M> {
         let outcome = self.with(|machine| machine.restore(applied, source));
         self.host.machine.faults().state_at = outcome.is_ok().then_some(applied);
         self.host.harness.on_restored(applied, &outcome);
-        outcome
+        outcome.and_then(|()| self.offer_digest())
     }
 }

@@ -1,0 +1,101 @@
+//! The user's invariants, after each command of the log.
+
+use std::fmt;
+
+use raft_server_node::BoxError;
+use raft_server_node::typed::{RequestTypes, Versioned, decode};
+
+use super::finding::{Broken, Finding};
+use super::ledger::{Entry, Ledger, Moment};
+use super::panics::caught;
+use super::release::Open;
+use super::standalone::new_directory;
+use super::types::{Types, decoded, encoded};
+
+pub(super) type Command<M> = <<M as Versioned>::Requests as RequestTypes>::Command;
+pub(super) type Output<M> = <<M as Versioned>::Requests as RequestTypes>::Output;
+pub(super) type Query<M> = <<M as Versioned>::Requests as RequestTypes>::Query;
+pub(super) type Answer<M> = <<M as Versioned>::Requests as RequestTypes>::Answer;
+
+/// The service after a command, for an [invariant](super::ServiceTest::invariant).
+pub struct State<M: Versioned> {
+    machine: M,
+    executed: Vec<(Command<M>, Output<M>)>,
+    types: Types,
+    /// The last query of the invariant, with its answer.
+    asked: Option<[bytes::Bytes; 2]>,
+}
+
+impl<M: Versioned> State<M> {
+    /// The state machine, as the test opens it.
+    pub const fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// All commands so far with their outputs, in the order of the log.
+    pub fn executed(&self) -> &[(Command<M>, Output<M>)] {
+        &self.executed
+    }
+
+    /// Answers a query. A report shows the last answer.
+    ///
+    /// # Panics
+    /// If the query fails. The invariant then counts as violated.
+    #[track_caller]
+    pub fn answer(&mut self, query: &Query<M>) -> Answer<M> {
+        let query = encoded(query);
+        match self.machine.query(&query) {
+            Ok(answer) => decoded(&self.asked.insert([query, answer])[1]),
+            Err(error) => panic!("the query {} fails: {error}", self.types.query.show(&query)),
+        }
+    }
+
+    fn execute(&mut self, entry: &Entry) -> Result<(), BoxError> {
+        self.asked = None;
+        match &entry.command {
+            Some(command) => {
+                let output = self.machine.apply(entry.id, command)?;
+                self.executed.push((decode(command)?, decode(&output)?));
+            }
+            None => self.machine.upgrade(entry.id)?,
+        }
+        Ok(self.machine.flush(entry.id)?)
+    }
+}
+
+/// One machine stands for all replicas: they are compared before. The commands of the setup need not keep an invariant.
+pub(super) fn check<M: Versioned>(
+    (name, holds): (&str, &dyn Fn(&mut State<M>) -> bool),
+    open: &Open<M>,
+    types: Types,
+    ledger: &Ledger,
+) -> Result<(), Finding> {
+    let directory = new_directory();
+    let machine =
+        caught(|| open(directory.path()).and_then(|mut it| Ok(it.applied().map(|_| it)?)));
+    let machine =
+        machine.map_err(|error| Finding::of_machine("opening it", &error, Moment::NEVER))?;
+    let mut state = State { machine, executed: Vec::new(), types, asked: None };
+    let setup = ledger.calls.iter().filter(|call| !call.is_planned && call.command().is_some());
+    let prepared = setup.map(|call| call.ended).max().unwrap_or_default();
+    for entry in ledger.log.values() {
+        let how = match caught(|| {
+            state.execute(entry).map(|()| entry.at < prepared || holds(&mut state))
+        }) {
+            Ok(true) => continue,
+            Ok(false) => state.asked.map_or_else(String::new, |[query, answer]| {
+                format!("\nquery {} -> {}", types.query.show(&query), types.answer.show(&answer))
+            }),
+            Err(panic) => format!("\n{panic}"),
+        };
+        let observed = format!("after entry {}, {}{how}", entry.id.index, entry.show(&types));
+        return Err(Finding::new(Broken::Invariant(name.into()), observed, entry.at));
+    }
+    Ok(())
+}
+
+impl<M: Versioned> fmt::Debug for State<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("State").field("executed", &self.executed.len()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,82 @@
+//! One release of the user's program: the function that opens its state machine.
+
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use raft_core::ports::{ApplyError, StateMachine, StorageFailure};
+use raft_core::{Identity, LogId};
+use raft_server_node::typed::{Managed, RequestTypes, Versioned};
+use raft_server_node::{BoxError, Node, NodeBuilder};
+
+use super::types::Form;
+use crate::machine_disks::MachineDisks;
+use crate::simulation::{Host, Port};
+
+pub(super) type Open<M> = Arc<dyn Fn(&Path) -> Result<M, BoxError> + Send + Sync>;
+
+/// An [`Open`] without its type.
+pub(super) trait Release: Send + Sync {
+    fn is_on_disk(&self) -> bool;
+
+    fn command(&self) -> Form;
+
+    fn open(&self, directory: &Path) -> Result<Box<dyn Upgradable>, BoxError>;
+
+    /// A node with this state machine, and the directory of that.
+    fn node(&self, place: &Place<'_>) -> Result<(NodeBuilder, PathBuf), StorageFailure>;
+}
+
+/// A [`Versioned`] without its type.
+pub(super) trait Upgradable: StateMachine {
+    fn switch(&mut self, id: LogId) -> Result<(), ApplyError>;
+}
+
+/// Where a process starts.
+pub(super) struct Place<'a> {
+    pub(super) identity: Identity,
+    pub(super) host: Host,
+    pub(super) disks: &'a MachineDisks<Identity>,
+    /// For the library's record of sessions, which syncs by itself.
+    pub(super) directory: PathBuf,
+    pub(super) upgrades_on_command: bool,
+}
+
+impl<M: Versioned<Requests: RequestTypes<Command: Debug>>> Release for Open<M> {
+    fn is_on_disk(&self) -> bool {
+        M::IS_ON_DISK
+    }
+
+    fn command(&self) -> Form {
+        Form::of::<<M::Requests as RequestTypes>::Command>()
+    }
+
+    fn open(&self, directory: &Path) -> Result<Box<dyn Upgradable>, BoxError> {
+        Ok(Box::new(self(directory)?))
+    }
+
+    fn node(&self, place: &Place<'_>) -> Result<(NodeBuilder, PathBuf), StorageFailure> {
+        let mut used = place.directory.clone();
+        if !M::IS_ON_DISK {
+            return Ok((place.node(self(&used)?), used));
+        }
+        let machine = place.disks.open(place.identity, |directory| {
+            used = directory.into();
+            self(directory)
+        })?;
+        Ok((place.node(machine), used))
+    }
+}
+
+impl Place<'_> {
+    fn node(&self, machine: impl Versioned) -> NodeBuilder {
+        let managed = Managed::new(Port::new(&self.host, Some(machine))).directory(&self.directory);
+        Node::builder().managed(managed.upgrade_on_command(self.upgrades_on_command))
+    }
+}
+
+impl<M: Versioned> Upgradable for M {
+    fn switch(&mut self, id: LogId) -> Result<(), ApplyError> {
+        self.upgrade(id)
+    }
+}

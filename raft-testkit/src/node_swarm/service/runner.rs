@@ -1,0 +1,106 @@
+//! Runs many plans, and reports the first that fails.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
+
+use super::history::{History, Origin};
+use super::ledger::{Ledger, Proposer};
+use super::plan::Plan;
+use super::report::ServiceFailure;
+use super::run::{Ended, run};
+use super::shrink::{Case, shrink};
+use super::subject::Subject;
+use crate::node_swarm::statistics::NodeStatistics;
+use crate::seeds::lowest_failure;
+
+/// A written plan runs with so many seeds. So it also finds nondeterminism, and outlasts a change in the library's timing.
+const REPETITIONS: u64 = 20;
+
+pub(super) type Verdict = Result<NodeStatistics, Box<ServiceFailure>>;
+
+/// For each part of a test, `Ok` once it has done its work in some run, and until then what is wrong.
+#[derive(Default)]
+struct Coverage(BTreeMap<&'static str, Result<(), String>>);
+
+pub(super) fn search(subject: &Subject, seeds: &Range<u64>) -> Verdict {
+    // A generator that panics does so on the thread of the test.
+    Plan::of_seed(subject, seeds.start);
+    let results = Mutex::new((NodeStatistics::default(), Coverage::default(), BTreeMap::new()));
+    lowest_failure(seeds, |seed| {
+        let plan = Plan::of_seed(subject, seed);
+        let Ended { ledger, statistics, verdict } = run(subject, &plan);
+        let (total, coverage, failures) =
+            &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+        total.merge(&statistics);
+        coverage.add(subject, &ledger);
+        verdict
+            .map_err(|finding| drop(failures.insert(seed, Case { plan, ledger, finding })))
+            .is_ok()
+    });
+    let (total, coverage, mut failures) =
+        results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    if let Some((seed, case)) = failures.pop_first() {
+        return Err(ServiceFailure::of(subject, Some(seed), &shrink(subject, case)).into());
+    }
+    coverage.gap().map_or(Ok(total), |gap| Err(ServiceFailure::of_coverage(gap).into()))
+}
+
+pub(super) fn repeat(subject: &Subject, written: &Plan) -> Verdict {
+    let mut total = NodeStatistics::default();
+    for further in 0..REPETITIONS {
+        let plan = Plan { seed: written.seed.wrapping_add(further), ..written.clone() };
+        let Ended { ledger, statistics, verdict } = run(subject, &plan);
+        verdict.map_err(|finding| {
+            Box::new(ServiceFailure::of(subject, None, &Case { plan, ledger, finding }))
+        })?;
+        total.merge(&statistics);
+    }
+    Ok(total)
+}
+
+impl Coverage {
+    fn add(&mut self, subject: &Subject, ledger: &Ledger) {
+        for call in &ledger.calls {
+            let part = match (call.is_planned, call.command()) {
+                (true, Some(_)) => "command",
+                (true, None) => "query",
+                (false, Some(_)) if call.outcome.is_err() => "setup",
+                (false, _) => continue,
+            };
+            self.note(part, || {
+                let failed = |error| {
+                    format!(
+                        "every {part} fails, such as {}: {error}",
+                        subject.types.show(&call.request)
+                    )
+                };
+                call.outcome.as_ref().map(drop).map_err(failed)
+            });
+        }
+        if subject.tasks.iter().any(|task| task.is_for_leader) {
+            self.note("task", || {
+                let is_seen = ledger.proposals.iter().any(|it| matches!(it.by, Proposer::LeaderTask(..)));
+                let entries = History::of(subject, ledger).entries;
+                let has_effect = entries.iter().any(|(it, origin)| *origin == Origin::Cluster && it.command.is_some());
+                let advice = "no command of a leader's task took effect: a run lasts about 10 seconds, and commands of tasks that it spawns are not seen";
+                (is_seen && has_effect).then_some(()).ok_or_else(|| advice.to_owned())
+            });
+        }
+    }
+
+    fn note(&mut self, part: &'static str, outcome: impl FnOnce() -> Result<(), String>) {
+        if self.0.get(part) != Some(&Ok(())) {
+            self.0.insert(part, outcome());
+        }
+    }
+
+    fn gap(self) -> Option<String> {
+        if !self.0.contains_key("command") {
+            return Some(
+                "no command was sent: check the generator, `seeds` and `requests`".to_owned(),
+            );
+        }
+        self.0.into_values().find_map(Result::err)
+    }
+}

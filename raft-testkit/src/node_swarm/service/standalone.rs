@@ -1,0 +1,123 @@
+//! State machines without a node, as references and for experiments.
+
+use bytes::Bytes;
+use raft_core::ports::{SnapshotSource, StateDigest};
+use raft_core::{LogId, LogIndex};
+use raft_server_node::typed::TypedMachine;
+use tempfile::TempDir;
+
+use super::panics::caught;
+use super::release::{Release, Upgradable};
+use super::types::Outcome;
+use crate::node_swarm::captured_files::quick_directory;
+
+/// What a service does when it gets one request at a time.
+pub(super) trait Specification {
+    /// Without a command it switches to the next version.
+    fn execute(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome;
+
+    fn answer(&mut self, query: &Bytes) -> Outcome;
+}
+
+/// The user's model, which has one version.
+pub(super) struct Model<M>(pub(super) M);
+
+/// The user's state machine, in a directory of its own. Panics are errors.
+pub(super) struct Standalone {
+    machine: Box<dyn Upgradable>,
+    directory: TempDir,
+    /// The last entry, and the index of the last flush.
+    last: LogId,
+    flushed: LogIndex,
+}
+
+impl Standalone {
+    pub(super) fn open(release: &dyn Release) -> Result<Self, String> {
+        Self::open_in(release, new_directory())
+    }
+
+    /// Ends the process, and starts the next one on its files.
+    pub(super) fn reopen(self, release: &dyn Release) -> Result<Self, String> {
+        drop(self.machine);
+        Self::open_in(release, self.directory)
+    }
+
+    fn open_in(release: &dyn Release, directory: TempDir) -> Result<Self, String> {
+        let mut machine = caught(|| release.open(directory.path()))?;
+        let index = caught(|| machine.applied())?;
+        Ok(Self { machine, directory, last: LogId { index, ..LogId::ORIGIN }, flushed: index })
+    }
+
+    pub(super) const fn last(&self) -> LogId {
+        self.last
+    }
+
+    /// Executes an entry within a batch.
+    pub(super) fn apply(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome {
+        self.last = id;
+        caught(|| match command {
+            Some(command) => self.machine.apply(id, command),
+            None => self.machine.switch(id).map(|()| Bytes::new()),
+        })
+    }
+
+    /// Ends a batch. The entries after the last one, up to this index, have no commands.
+    pub(super) fn flush(&mut self, index: LogIndex) -> Result<(), String> {
+        if index <= self.flushed {
+            return Ok(());
+        }
+        (self.last.index, self.flushed) = (index, index);
+        caught(|| self.machine.flush(self.last))
+    }
+
+    pub(super) fn digest(&mut self) -> Result<Option<StateDigest>, String> {
+        caught(|| self.machine.state_digest())
+    }
+
+    pub(super) fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, String> {
+        caught(|| self.machine.capture())
+    }
+
+    pub(super) fn restore(
+        &mut self,
+        last: LogId,
+        mut state: Box<dyn SnapshotSource>,
+    ) -> Result<(), String> {
+        (self.last, self.flushed) = (last, last.index);
+        caught(|| self.machine.restore(last, &mut Bytes::from(state.read_to_end(usize::MAX)?)))
+    }
+}
+
+impl Specification for Standalone {
+    /// Indexes rise also when entries are tried in another order.
+    fn execute(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome {
+        let id = LogId {
+            index: id.index.max(self.last.index.next()),
+            term: id.term.max(self.last.term),
+        };
+        let output = self.apply(id, command)?;
+        self.flush(id.index).map(|()| output)
+    }
+
+    fn answer(&mut self, query: &Bytes) -> Outcome {
+        caught(|| self.machine.query(query))
+    }
+}
+
+impl<M: TypedMachine> Specification for Model<M> {
+    fn execute(&mut self, _id: LogId, command: Option<&Bytes>) -> Outcome {
+        command.map_or(Ok(Bytes::new()), |command| caught(|| self.0.execute_encoded(command)))
+    }
+
+    fn answer(&mut self, query: &Bytes) -> Outcome {
+        caught(|| self.0.answer_encoded(query))
+    }
+}
+
+/// In `TMPDIR` if that is set: an engine may need more space than memory has.
+pub(super) fn new_directory() -> TempDir {
+    let parent = std::env::var_os("TMPDIR").map_or_else(quick_directory, Into::into);
+    TempDir::with_prefix_in("raft-testkit-", parent).unwrap_or_else(|error| {
+        panic!("cannot create a directory: {error}; set TMPDIR to another place")
+    })
+}

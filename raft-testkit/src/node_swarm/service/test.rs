@@ -1,0 +1,263 @@
+//! The description of a test, in the user's types.
+
+use std::fmt::{self, Debug};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use raft_core::Prng;
+use raft_server_node::BoxError;
+use raft_server_node::typed::{RequestTypes, TypedHandle, TypedMachine, Versioned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::endpoints::Endpoints;
+use super::generator::{Closure, Generator};
+use super::invariants::{self, Answer, Command, Output, Query, State};
+use super::plan::Plan;
+use super::release::Open;
+use super::report::ServiceFailure;
+use super::runner;
+use super::standalone::Model;
+use super::subject::{Client, Subject, Task};
+use super::types::{Request, Testable, Types, decoded, encoded};
+use crate::node_swarm::statistics::NodeStatistics;
+
+const SEEDS: &str = "RAFT_SERVICE_SEEDS";
+
+/// Random runs of a typed state machine; see the [module](crate::service).
+#[must_use = "a test does nothing until `run`"]
+pub struct ServiceTest<M> {
+    open: Open<M>,
+    subject: Subject,
+    seeds: Range<u64>,
+}
+
+/// What is tested.
+impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
+    /// `open` is the function that `Service::new` takes: it gets a directory, and returns an `InMemory`, an `OnDisk` or an
+    /// `Upgrade`. `generate` makes one request from random numbers. Each run has its own clone of it.
+    pub fn new(
+        open: impl Fn(&Path) -> Result<M, BoxError> + Send + Sync + 'static,
+        generate: impl FnMut(&mut Prng) -> Request<Command<M>, Query<M>> + Clone + Send + Sync + 'static,
+    ) -> Self {
+        Self::with(Arc::new(open), Arc::new(Closure(generate)))
+    }
+
+    /// As [`new`](Self::new), with a function that returns a strategy of proptest. That also shrinks the values in a failure.
+    #[cfg(feature = "proptest")]
+    pub fn with_strategy<S>(
+        open: impl Fn(&Path) -> Result<M, BoxError> + Send + Sync + 'static,
+        strategy: impl Fn() -> S + Send + Sync + 'static,
+    ) -> Self
+    where
+        S: proptest::strategy::Strategy<Value = Request<Command<M>, Query<M>>>,
+    {
+        Self::with(Arc::new(open), Arc::new(super::generator::strategies::MakeStrategy(strategy)))
+    }
+
+    fn with(open: Open<M>, generator: Arc<dyn Generator>) -> Self {
+        let subject =
+            Subject::new(Types::of::<M::Requests>(), Arc::new(Arc::clone(&open)), generator);
+        Self { open, subject, seeds: 0..100 }
+    }
+
+    /// Executes these commands at the beginning of each run, such as those that create tables.
+    pub fn setup(mut self, commands: impl IntoIterator<Item = Command<M>>) -> Self {
+        self.subject.setup.extend(commands.into_iter().map(|command| encoded(&command)));
+        self
+    }
+
+    /// Begins each run with an earlier program. The nodes are upgraded one by one, some are rolled back, and at last the
+    /// cluster switches.
+    pub fn upgrade_from<Old: Versioned<Requests: RequestTypes<Command: Debug>>>(
+        mut self,
+        open: impl Fn(&Path) -> Result<Old, BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        let open: Open<Old> = Arc::new(open);
+        self.subject.old = Some(Arc::new(open));
+        self
+    }
+
+    /// Answers queries as `Service::queries_beside` does.
+    pub fn queries_beside(
+        mut self,
+        answer: impl Fn(&Path, Query<M>) -> Result<Answer<M>, BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        self.subject.beside = Some(Arc::new(move |directory, query| {
+            Ok(encoded(&answer(directory, decoded(query))?))
+        }));
+        self
+    }
+
+    /// Sends each command with a client of your own. An error means that the command takes effect once, or never.
+    pub fn propose_with<F>(
+        mut self,
+        propose: impl Fn(Endpoints<M::Requests>, Command<M>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Output<M>, BoxError>> + Send + 'static,
+    {
+        self.subject.propose = Some(client(propose));
+        self
+    }
+
+    /// Sends each query with a client of your own. Its answers must be linearizable.
+    pub fn read_with<F>(
+        mut self,
+        read: impl Fn(Endpoints<M::Requests>, Query<M>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Answer<M>, BoxError>> + Send + 'static,
+    {
+        self.subject.read = Some(client(read));
+        self
+    }
+
+    /// Runs a task in each process of each node, as `Service::task` does. Tokio's time is virtual.
+    pub fn task<F>(
+        mut self,
+        run: impl Fn(TypedHandle<M::Requests>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.subject.tasks.push(Task {
+            start: Arc::new(move |node| Box::pin(run(node.typed()))),
+            is_for_leader: false,
+        });
+        self
+    }
+
+    /// As [`task`](Self::task), for one that waits until its node leads. Each of its commands must take effect within the
+    /// leadership in which it was proposed, or never.
+    pub fn leader_task<F>(
+        mut self,
+        run: impl Fn(TypedHandle<M::Requests>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.subject.tasks.push(Task {
+            start: Arc::new(move |node| Box::pin(run(node.typed()))),
+            is_for_leader: true,
+        });
+        self
+    }
+}
+
+/// What is checked, and how long.
+impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
+    /// Checks linearizability against a model, in place of the state machine itself. The model needs no serde form.
+    pub fn model<S>(mut self, initial: impl Fn() -> S + Send + Sync + 'static) -> Self
+    where
+        S: TypedMachine<
+                Command = Command<M>,
+                Output = Output<M>,
+                Query = Query<M>,
+                Answer = Answer<M>,
+            >,
+    {
+        self.subject.model = Some(Arc::new(move || Box::new(Model(initial()))));
+        self
+    }
+
+    /// Adds a condition that must hold after every command.
+    pub fn invariant(
+        mut self,
+        name: &str,
+        holds: impl Fn(&mut State<M>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let (name, open, types) = (name.to_owned(), Arc::clone(&self.open), self.subject.types);
+        self.subject
+            .invariants
+            .push(Arc::new(move |ledger| invariants::check((&name, &holds), &open, types, ledger)));
+        self
+    }
+
+    /// One run for each of these seeds. The default is `0..100`. A number in the variable `RAFT_SERVICE_SEEDS` overrides it.
+    pub fn seeds(self, seeds: Range<u64>) -> Self {
+        Self { seeds, ..self }
+    }
+
+    /// The number of requests in a run. The default is 60.
+    pub const fn requests(mut self, count: usize) -> Self {
+        self.subject.requests = count;
+        self
+    }
+
+    /// How many commands the check of linearizability may execute again, to try other orders than that of the log. Then it
+    /// gives up, and the test fails. The default is 20,000, and 1,000 for a state machine on disk.
+    pub const fn search_steps_max(mut self, steps: u64) -> Self {
+        self.subject.search_steps_max = steps;
+        self
+    }
+}
+
+/// Running it.
+impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
+    /// Runs all seeds on all cores, and returns how often each kind of event happened.
+    ///
+    /// # Panics
+    /// With a report, if a check fails.
+    #[track_caller]
+    pub fn run(&self) -> NodeStatistics {
+        passed(self.search())
+    }
+
+    /// As [`run`](Self::run), without a panic.
+    ///
+    /// # Errors
+    /// The failure of the lowest seed, shrunk.
+    pub fn search(&self) -> Result<NodeStatistics, Box<ServiceFailure>> {
+        let seeds = std::env::var(SEEDS).map(|count| {
+            0..passed(
+                count
+                    .trim()
+                    .parse()
+                    .map_err(|_| format!("{SEEDS} is `{count}`: set it to a number of seeds")),
+            )
+        });
+        runner::search(&self.subject, seeds.as_ref().unwrap_or(&self.seeds))
+    }
+
+    /// Runs the plan that a report has printed, with its seed and 19 others.
+    ///
+    /// # Panics
+    /// If a check fails, or the text is no plan.
+    #[track_caller]
+    pub fn repeat(&self, plan: &str) -> NodeStatistics {
+        let plan = passed(
+            Plan::read(&self.subject.types, plan)
+                .map_err(|it| format!("cannot read the plan: {it}")),
+        );
+        passed(runner::repeat(&self.subject, &plan))
+    }
+}
+
+#[track_caller]
+fn passed<T>(verdict: Result<T, impl fmt::Display>) -> T {
+    match verdict {
+        Ok(value) => value,
+        Err(report) => panic!("{report}"),
+    }
+}
+
+fn client<R, I, O, F>(call: impl Fn(Endpoints<R>, I) -> F + Send + Sync + 'static) -> Client
+where
+    R: RequestTypes,
+    I: DeserializeOwned,
+    O: Serialize + DeserializeOwned,
+    F: Future<Output = Result<O, BoxError>> + Send + 'static,
+{
+    Arc::new(move |nodes, request| {
+        let result = call(Endpoints::new(nodes), decoded(request));
+        Box::pin(async move { Ok(encoded(&result.await?)) })
+    })
+}
+
+impl<M> Debug for ServiceTest<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServiceTest").field("seeds", &self.seeds).finish_non_exhaustive()
+    }
+}
