@@ -23,12 +23,14 @@
 //! # raft_storage::conformance::run(InMemory::default);
 //! ```
 //!
-//! A store may compact lazily: entries that it retains before the base are not checked.
+//! A store may compact lazily: entries that it retains before the base are not checked. The suite cannot
+//! see a missing sync: [`system_calls`] can.
 
 mod changes;
 mod random;
 mod rules;
 pub mod snapshots;
+pub mod system_calls;
 
 use raft_core::ports::LogStore;
 

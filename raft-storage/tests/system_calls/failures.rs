@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use raft_core::Prng;
+use raft_storage::conformance::system_calls::{Call, Disk, Kept, Operation};
 
-use crate::disk::{Disk, Kept};
 use crate::setup::directory_in_memory;
-use crate::trace::{Call, Operation, can_trace, failing_calls, record, traced_directory};
+use crate::trace::{can_trace, failing_calls, record, traced_directory};
 
 /// The directory of the store, in that of the traced process.
 const STORE: &str = "store";
@@ -72,7 +72,7 @@ pub(crate) fn survives_power_failures(
     let seed = number_from("RAFT_CRASH_SEED").unwrap_or(1);
     let points = calls.len() * FAILURES.len();
     let mut generator = Prng::new(seed as u64);
-    let (mut disk, mut done, mut seen) = (Disk::default(), 0, HashSet::new());
+    let (mut disk, mut done, mut seen) = (Disk::new(&directory), 0, HashSet::new());
     for (number, call) in calls.iter().enumerate() {
         disk.apply(&call.operation);
         done = Progress::reported(call).unwrap_or(done);
@@ -83,7 +83,7 @@ pub(crate) fn survives_power_failures(
                 continue;
             }
             let copy = directory_in_memory();
-            image.write(copy.path());
+            image.write(copy.path()).expect("writes");
             if let Err(error) = workload.check(copy.path(), done) {
                 panic!(
                     "RAFT_CRASH_SEED={seed}: a power failure after step {done} and call {number} of \

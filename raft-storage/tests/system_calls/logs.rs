@@ -6,12 +6,13 @@ use std::sync::PoisonError;
 
 use raft_core::ports::{LogStore, StoreError};
 use raft_core::{BrokenMark, Entry, HardState, LogId, LogIndex, NodeId, Persist, Term};
+use raft_storage::conformance::system_calls::Operation;
 use raft_storage::{FileLogOptions, FileLogStore, MemLogStore, OpenError};
 
 use crate::failures::{Progress, RUNNING, Workload, survives_errors, survives_power_failures};
 use crate::history::{Found, append, found, found_in, history, id, replace, voters};
 use crate::setup::{IDENTITY, directory_in_memory};
-use crate::trace::{Operation, can_trace, record, traced_directory};
+use crate::trace::{can_trace, record, traced_directory};
 
 const TERMS: u64 = 16;
 /// Entries that a compaction keeps.

@@ -9,7 +9,6 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 #![allow(clippy::print_stdout, reason = "prints the seed of a test")]
 
-mod disk;
 mod failures;
 #[path = "../history/mod.rs"]
 mod history;
