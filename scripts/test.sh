@@ -22,8 +22,8 @@ main() {
     # cargo-nextest catches these signals and ends normally, after which bash would go on.
     trap 'exit 130' INT TERM
     select_packages
-    # With it the tests of raft-storage record system calls. A run for another crate does not ask for it again.
-    if [[ $crate =~ ^((raft-)?storage)?$ ]] && ! command -v strace >/dev/null && ! install_packages strace; then
+    # With it the tests of these crates record system calls. A run for another crate does not ask for it again.
+    if [[ $crate =~ ^((raft-)?(storage|testkit)|sqlite-example)?$ ]] && ! command -v strace >/dev/null && ! install_packages strace; then
         echo "strace is missing: the tests of power failures are skipped" >&2
     fi
     if [[ $crate =~ ^(tutorials)?$ ]] && ! command -v curl >/dev/null && ! install_packages curl; then

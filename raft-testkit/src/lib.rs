@@ -172,6 +172,7 @@ mod node_clock;
 pub mod node_swarm;
 mod port_call;
 pub mod preload;
+pub mod real_process;
 mod reception;
 mod recorder;
 pub mod replay;

@@ -16,6 +16,8 @@ mod outputs;
 mod pauses;
 mod program;
 mod readme;
+#[cfg(target_os = "linux")]
+mod real_process;
 mod records;
 mod replay;
 mod scenario_files;
