@@ -2,10 +2,10 @@
 
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use tokio::runtime::Builder;
+use crate::system::{AtomicU64, AtomicUsize, Builder, Instant};
 
 /// A worker that has polled so many inline tasks since it last slept is busy.
 const BUSY_POLLS: u32 = 32;

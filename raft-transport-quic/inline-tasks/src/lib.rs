@@ -23,6 +23,7 @@
 //! ```
 
 mod home;
+mod system;
 mod task;
 #[cfg(test)]
 mod tests;

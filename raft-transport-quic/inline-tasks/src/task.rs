@@ -3,14 +3,12 @@
 use std::future::Future;
 use std::panic::{self, AssertUnwindSafe};
 use std::pin::Pin;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::{mem, thread};
 
-use tokio::runtime::Handle;
-use tokio::task::coop::has_budget_remaining;
-
 use crate::home::Home;
+use crate::system::{Condvar, Handle, Mutex, MutexGuard, has_budget_remaining};
 use crate::turn::{self, Woken};
 
 pub(crate) type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -74,9 +72,9 @@ impl Task {
     pub(crate) fn cancel(&self) {
         let mut state = self.state();
         let owner = state.owner.take();
-        let is_polled = |state: &mut State| matches!(state.phase, Phase::Polled { .. });
-        let mut state =
-            self.poll_ended.wait_while(state, is_polled).unwrap_or_else(PoisonError::into_inner);
+        while matches!(state.phase, Phase::Polled { .. }) {
+            state = self.poll_ended.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
         let phase = mem::replace(&mut state.phase, Phase::Gone);
         drop(state);
         drop((phase, owner));

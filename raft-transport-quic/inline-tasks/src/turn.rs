@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::home::Home;
+use crate::system::Instant;
 
 /// The tasks that wait for a thread at a time.
 const WOKEN_MAX: usize = 16;
