@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quinn::{Connection, ConnectionError, TransportErrorCode, VarInt};
-use raft_core::ports::PeerRefusal;
+use raft_core::ports::{ConnectionFailure, PeerRefusal};
 
 /// What helps if connections time out. QUIC cannot tell a node that has stopped from packets that are dropped.
 const CHECK_UDP: &str = "check that the other node runs, and that no firewall drops UDP packets between the two \
@@ -103,6 +103,38 @@ pub(crate) fn refusal_in(close: &ConnectionError) -> Option<PeerRefusal> {
     ];
     let found = refusals.into_iter().find(|&(code, _)| close.error_code == code.into());
     found.map(|(_, refusal)| refusal)
+}
+
+/// The kind of failure that a close is.
+pub(crate) fn failure_in(close: &ConnectionError) -> ConnectionFailure {
+    use CloseCode::{
+        Certificate, NoIdentity, NotANode, NotAdmitted, RunsTwice, Shutdown, WrongCluster,
+        WrongNode, WrongPort,
+    };
+    // A connection that is merely dropped has the code of a shutdown, and no text.
+    let has_code = |code: CloseCode| {
+        let ConnectionError::ApplicationClosed(close) = close else { return false };
+        close.error_code == code.into() && !close.reason.is_empty()
+    };
+    let refusals = [
+        Certificate,
+        NoIdentity,
+        NotANode,
+        NotAdmitted,
+        RunsTwice,
+        WrongCluster,
+        WrongNode,
+        WrongPort,
+    ];
+    let is_of_tls = matches!(close, ConnectionError::TransportError(it) if is_tls(it.code))
+        || matches!(close, ConnectionError::ConnectionClosed(it) if is_tls(it.error_code));
+    if is_of_tls || refusals.into_iter().any(has_code) || refusal_in(close).is_some() {
+        ConnectionFailure::Refused
+    } else if has_code(Shutdown) {
+        ConnectionFailure::Stopped
+    } else {
+        ConnectionFailure::Other
+    }
 }
 
 /// Closes a connection. An introduction follows the text after a zero byte.
@@ -211,6 +243,18 @@ mod tests {
     fn closed(code: CloseCode, reason: &'static str) -> ConnectionError {
         let close = ApplicationClose { error_code: code.into(), reason: reason.into() };
         ConnectionError::ApplicationClosed(close)
+    }
+
+    #[test]
+    fn close_tells_a_refusal_from_a_stop_and_from_a_timeout() {
+        use ConnectionFailure::{Other, Refused, Stopped};
+        let closes = [
+            closed(CloseCode::WrongCluster, "cluster 7"),
+            closed(CloseCode::Shutdown, "the node shuts down"),
+            closed(CloseCode::Shutdown, ""),
+            ConnectionError::TimedOut,
+        ];
+        assert_eq!(closes.each_ref().map(failure_in), [Refused, Stopped, Other, Other]);
     }
 
     /// These are all that a node learns of a firewall that drops packets.

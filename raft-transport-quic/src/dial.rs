@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quinn::{Connection, ConnectionError};
-use raft_core::ports::PeerRefusal;
+use raft_core::ports::{ConnectionFailure, PeerRefusal};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::backoff::Backoff;
-use crate::close::{describe_close, refusal_in};
+use crate::close::{describe_close, failure_in, refusal_in};
 use crate::establish::{self, NewConnection};
 use crate::handshake::HandshakeRuntime;
 use crate::hello_exchange::{HelloError, receive_hello, send_hello};
@@ -43,7 +43,8 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>) {
         backoff.record_dial();
         if let Err(error) = dial(&shared, &peer, backoff.dials()).await {
             increment(&peer.metrics.failed_dials);
-            let DialError { text, refusal } = error;
+            let DialError { text, refusal, failure } = error;
+            shared.inbox.connection_failed(peer.node, failure, &text);
             failures.log(&shared, &peer, backoff.dials(), &text);
             peer.metrics.set_last_error(Some(text.clone()));
             if peer.mark_unreachable() {
@@ -61,17 +62,25 @@ struct DialError {
     text: String,
     /// Set if the peer refuses this node.
     refusal: Option<PeerRefusal>,
+    failure: ConnectionFailure,
+}
+
+impl DialError {
+    /// This node refuses the peer.
+    const fn refused(text: String) -> Self {
+        Self { text, refusal: None, failure: ConnectionFailure::Refused }
+    }
 }
 
 impl From<String> for DialError {
     fn from(text: String) -> Self {
-        Self { text, refusal: None }
+        Self { text, refusal: None, failure: ConnectionFailure::Other }
     }
 }
 
 impl From<&ConnectionError> for DialError {
     fn from(close: &ConnectionError) -> Self {
-        Self { text: describe_close(close), refusal: refusal_in(close) }
+        Self { text: describe_close(close), refusal: refusal_in(close), failure: failure_in(close) }
     }
 }
 
@@ -149,7 +158,7 @@ async fn establish_dialled(
         Ok(()) => {}
         Err(Unidentified::Refused(refusal)) => {
             refusal.close(connection);
-            return Err(refusal.to_string().into());
+            return Err(DialError::refused(refusal.to_string()));
         }
         Err(Unidentified::Closed(close)) => return Err(DialError::from(&close)),
     }
@@ -184,7 +193,11 @@ async fn establish_dialled(
                 return Err(DialError::from(&close));
             }
             error.close(connection);
-            return Err(DialError { text: error.to_string(), refusal: error.refusal_by_peer() });
+            return Err(DialError {
+                text: error.to_string(),
+                refusal: error.refusal_by_peer(),
+                failure: error.failure(),
+            });
         }
     };
     // Only the side that has dialled can migrate.
@@ -206,7 +219,7 @@ async fn establish_dialled(
             Err("the peer was removed from the peer set".to_owned().into())
         }
         Selection::RunsTwice(other) => {
-            Err(establish::close_second_process(connection, peer.node, other).into())
+            Err(DialError::refused(establish::close_second_process(connection, peer.node, other)))
         }
     }
 }

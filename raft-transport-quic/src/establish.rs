@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use quinn::{Connection, SendStream};
 use raft_core::NodeId;
+use raft_core::ports::ConnectionFailure;
 
-use crate::close::{CloseCode, describe_close, is_replaced, refusal_in};
+use crate::close::{CloseCode, describe_close, failure_in, is_replaced, refusal_in};
 use crate::connection_context::ConnectionContext;
 use crate::hello::SUPPORTED;
 use crate::hello_exchange::ReceivedHello;
@@ -134,16 +135,16 @@ async fn watch_close(
 ) {
     let quic = &peer_connection.quic;
     let is_verified = shared.config.peer_rules != PeerRules::Unauthenticated;
-    let (reason, refusal) = tokio::select! {
-        close = quic.closed() => (describe_close(&close), refusal_in(&close)),
+    let (reason, refusal, failure) = tokio::select! {
+        close = quic.closed() => (describe_close(&close), refusal_in(&close), failure_in(&close)),
         () = peer_end::ended(&shared.config.network, &shared.routes, quic, &peer_connection.reads) => {
             // There is no process that receives this close.
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
-            (PORT_CLOSED.to_owned(), None)
+            (PORT_CLOSED.to_owned(), None, ConnectionFailure::PortClosed)
         }
         reason = renewed_peer::until_refused(&shared, &peer, quic, validated), if is_verified => {
             quic.close(CloseCode::Certificate.into(), reason.as_bytes());
-            (reason, None)
+            (reason, None, ConnectionFailure::Refused)
         }
     };
     peer_connection.close_queues();
@@ -155,6 +156,7 @@ async fn watch_close(
         } else {
             tracing::warn!(%node, peer = %peer.node, "lost the connection to peer {}: {reason}", peer.node);
         }
+        shared.inbox.connection_failed(peer.node, failure, &reason);
         if peer.mark_unreachable() {
             shared.inbox.peer_unreachable(peer.node);
         }

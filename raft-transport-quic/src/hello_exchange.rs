@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quinn::{Connection, RecvStream, SendStream};
-use raft_core::ports::PeerRefusal;
+use raft_core::ports::{ConnectionFailure, PeerRefusal};
 
 use crate::claims::{self, ClaimsRefusal};
 use crate::close::{CloseCode, close_with, describe_close};
@@ -50,6 +50,13 @@ impl HelloError {
             Self::Closed(_) | Self::NoHello => CloseCode::Protocol,
             Self::Version(_) => CloseCode::Version,
             Self::Claims(refusal, _) => refusal.code(),
+        }
+    }
+
+    pub(crate) const fn failure(&self) -> ConnectionFailure {
+        match self {
+            Self::Closed(_) | Self::NoHello => ConnectionFailure::Other,
+            Self::Version(_) | Self::Claims(..) => ConnectionFailure::Refused,
         }
     }
 

@@ -4,7 +4,8 @@ use alloc::boxed::Box;
 
 use super::Node;
 use crate::recorded::{Decoder, Encoder, FORMAT, Malformed, Recorded};
-use crate::recorder::{Label, Recorder, Recording};
+use crate::recorder::{Label, Note, Recorder, Recording};
+use crate::types::Timestamp;
 
 impl Node {
     /// Records every call from now on, so that the last ones can be replayed: see [`recording`](crate::recording). The
@@ -22,6 +23,13 @@ impl Node {
     pub fn limit_recording(&mut self, bytes_max: usize) {
         if let Some(recorder) = &mut self.recorder {
             recorder.limit(bytes_max);
+        }
+    }
+
+    /// Adds a note to a recording in progress, so that a replay can name a cause outside the core. It changes no step.
+    pub fn note(&mut self, now: Timestamp, note: Note) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.notes.add(now, note);
         }
     }
 

@@ -56,6 +56,20 @@ pub enum PeerRefusal {
     OtherHistory,
 }
 
+/// Why a connection was lost, or could not be established. The order of the variants is part of its serde form.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ConnectionFailure {
+    /// One of the two nodes refuses the other, for example because of a certificate.
+    Refused,
+    /// The peer has closed the connection, because it stops.
+    Stopped,
+    /// The peer has not closed the connection, and its machine reports that the port is closed.
+    PortClosed,
+    /// Anything else, such as a timeout.
+    Other,
+}
+
 /// The length of the longest payload of [`Transport::send_to_host`].
 pub const HOST_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
@@ -286,6 +300,12 @@ pub trait Inbox: Send + Sync + 'static {
     /// need not call it; the node then cannot tell its operator why it has no peers.
     fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {
         let _ = (peer, refusal, reason);
+    }
+
+    /// Says why a connection was lost or a dial has failed, for the [flight recorder](crate::recording) only. Never blocks. A
+    /// transport need not call it. The default ignores it; an inbox that wraps another one passes it on.
+    fn connection_failed(&self, peer: NodeId, failure: ConnectionFailure, reason: &str) {
+        let _ = (peer, failure, reason);
     }
 
     /// The peer `from`, which is authenticated, offers the data of a snapshot. Called on a thread

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::frame::{FrameKind, HEAD_BYTES, head};
 use super::label::Label;
+use super::notes::Note;
 use crate::recorded::{Decoder, Encoder, FORMAT, Malformed, Recorded, recorded};
 use crate::types::{Identity, NodeId, Term, Timestamp};
 
@@ -18,6 +19,7 @@ pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
 pub struct Recording {
     pub(super) header: Header,
     pub(super) term: Term,
+    pub(super) notes: Vec<(Timestamp, Note)>,
     pub(super) blocks: Vec<Bytes>,
 }
 
@@ -73,11 +75,17 @@ impl Recording {
         self.term
     }
 
+    /// The last notes of the host with their times, oldest first.
+    #[must_use]
+    pub fn notes(&self) -> &[(Timestamp, Note)] {
+        &self.notes
+    }
+
     /// The length of its file.
     #[must_use]
     pub fn file_bytes(&self) -> usize {
         let blocks = self.blocks.iter().map(|block| HEAD_BYTES + block.len());
-        HEAD_BYTES + self.header.encoded().bytes().len() + blocks.sum::<usize>()
+        HEAD_BYTES + self.header.encoded(&self.notes).bytes().len() + blocks.sum::<usize>()
     }
 
     /// Passes its file to `write`, piece by piece. This reads all of it, so call it on another thread than the one that
@@ -86,7 +94,7 @@ impl Recording {
     /// # Errors
     /// The first one of `write`.
     pub fn write<E>(&self, mut write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
-        let header = self.header.encoded();
+        let header = self.header.encoded(&self.notes);
         let blocks = self.blocks.iter().map(|block| (FrameKind::Block, &block[..]));
         for (kind, content) in [(FrameKind::Header, header.bytes())].into_iter().chain(blocks) {
             write(&head(kind, content))?;
@@ -108,11 +116,12 @@ impl Recording {
 }
 
 impl Header {
-    fn encoded(&self) -> Encoder {
+    fn encoded(&self, notes: &[(Timestamp, Note)]) -> Encoder {
         let mut encoder = Encoder::new(None);
         encoder.serialized(&(RELEASE, self.identity.node));
         self.put(&mut encoder);
         encoder.number(encoder.format);
+        notes.iter().for_each(|(time, note)| encoder.serialized(&(time.0, note)));
         encoder
     }
 
@@ -122,6 +131,12 @@ impl Header {
         // Release 0.1.2 writes no number.
         let format = if from.rest.is_empty() { 1 } else { from.number()? };
         (1..=FORMAT).contains(&format).then_some((header, format)).ok_or(Malformed)
+    }
+
+    /// Reads the next of the notes that follow the format. A note of an unknown kind ends them.
+    pub(crate) fn note(from: &mut Decoder<'_>) -> Option<(Timestamp, Note)> {
+        let (time, note): (u64, Note) = from.deserialized().ok()?;
+        Some((Timestamp(time), note.printable()))
     }
 
     /// Reads what the header of every release begins with.

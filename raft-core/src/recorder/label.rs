@@ -25,7 +25,7 @@ pub enum Cause {
     Request,
     /// The node has lost its leader, or has another one.
     LeaderChange,
-    /// The disk of the node is stalled, or the node has not run for a while.
+    /// The disk of the node is stalled, the node has not run or given no service for a while, or a follower is silent.
     Stall,
     /// The host has raised an alarm.
     Alarm,

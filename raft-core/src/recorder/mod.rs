@@ -6,6 +6,7 @@ mod file;
 mod frame;
 mod label;
 mod messages;
+mod notes;
 mod public_types;
 mod ring;
 
@@ -17,4 +18,5 @@ pub(crate) use frame::head;
 pub(crate) use frame::{FrameKind, Frames};
 pub use label::{Cause, Label};
 pub use messages::fingerprint;
+pub use notes::Note;
 pub(crate) use ring::{Recorder, Tag};

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::effects::EffectDigest;
 use super::file::{Block, BlockKind, Header, Recording};
 use super::label::Label;
+use super::notes::Notes;
 use crate::effect::Effect;
 use crate::input::Input;
 use crate::recorded::{Encoder, Recorded, checksum, recorded};
@@ -65,6 +66,7 @@ pub(crate) struct Recorder {
     /// As the recording has them. A host sets them far more often than they change.
     log_limits: LogLimits,
     scratch: Encoder,
+    pub(crate) notes: Notes,
 }
 
 #[derive(Clone, Debug)]
@@ -92,6 +94,7 @@ impl Recorder {
             now,
             log_limits,
             scratch: Encoder::new(None),
+            notes: Notes::default(),
         }
     }
 
@@ -163,7 +166,12 @@ impl Recorder {
         let last_block = (self.block_number, last.len());
         let blocks = self.segments.iter().flat_map(|segment| &segment.blocks).cloned();
         let header = Header { identity, run: self.run, last_block, label };
-        Recording { header, term, blocks: blocks.chain([last]).collect() }
+        Recording {
+            header,
+            term,
+            notes: self.notes.to_vec(),
+            blocks: blocks.chain([last]).collect(),
+        }
     }
 
     #[inline]

@@ -1,7 +1,8 @@
 //! Sorts the frames of a file into the parts that can be replayed.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use super::calls::{Blocks, Calls};
 use super::error::{ReadError, ReplayError, Undecodable};
 use crate::node::Node;
 use crate::recorded::{Decoder, FORMAT, Malformed, Recorded, StandIns};
-use crate::recorder::{Block, BlockKind, FrameKind, Frames, Header, Label, RELEASE};
+use crate::recorder::{Block, BlockKind, FrameKind, Frames, Header, Label, Note, RELEASE};
 use crate::types::{Identity, NodeId, Timestamp};
 
 /// The most bytes of stand-ins that exist at a time in one replay. Their pages are not touched.
@@ -47,6 +48,8 @@ pub struct Part {
     /// The release that wrote it, unless that is this one. Then a call that differs need not be a defect: continue with
     /// [`after_segments`](Self::after_segments).
     pub other_release: Option<String>,
+    /// The notes in all recordings of the process, by their times.
+    pub notes: Arc<[(Timestamp, Note)]>,
     blocks: Blocks,
 }
 
@@ -58,6 +61,7 @@ struct Run {
     /// The number of the last block of the recording that is being read.
     last_block: u64,
     blocks: BTreeMap<u64, Found>,
+    notes: BTreeSet<(Timestamp, Note)>,
 }
 
 struct Found {
@@ -85,7 +89,9 @@ pub fn read(file: Bytes) -> Result<Contents, ReadError> {
                 let (header, other) = (Header::with_format(from), (release != RELEASE).then(shown));
                 is_unreadable = header.is_err() && other.is_some();
                 match (header, other) {
-                    (Ok((header, format)), other) => add_header(&mut runs, header, format, other),
+                    (Ok((header, format)), other) => {
+                        add_header(&mut runs, header, format, other, from)
+                    }
                     (Err(Malformed), Some(other)) => {
                         drop(contents.other_releases.insert(node, other))
                     }
@@ -115,10 +121,18 @@ fn add_header(
     header: Header,
     format: u64,
     other_release: Option<String>,
+    notes: &mut Decoder<'_>,
 ) {
-    let new =
-        || Run { latest: header, other_release, format, last_block: 0, blocks: BTreeMap::new() };
+    let new = || Run {
+        latest: header,
+        other_release,
+        format,
+        last_block: 0,
+        blocks: BTreeMap::new(),
+        notes: BTreeSet::new(),
+    };
     let run = runs.entry(header.run).or_insert_with(new);
+    run.notes.extend(core::iter::from_fn(|| Header::note(notes)));
     run.last_block = header.last_block.0;
     let order = |it: &Header| (it.last_block, it.label.cause.is_stop(), it.label.now);
     if order(&header) > order(&run.latest) {
@@ -138,6 +152,7 @@ fn add_block(runs: &mut BTreeMap<u64, Run>, block: Block, bytes: &Bytes) -> Resu
 impl Run {
     fn split_into(self, contents: &mut Contents) {
         let Header { identity, run, label, last_block } = self.latest;
+        let notes: Arc<[_]> = self.notes.into_iter().collect();
         let mut found = self.blocks.into_values().peekable();
         while let Some(first) = found.next() {
             if first.block.kind != BlockKind::Checkpoint {
@@ -160,6 +175,7 @@ impl Run {
                 label,
                 reaches_label: (last.block.number, last.bytes.len()) == last_block,
                 other_release: self.other_release.clone(),
+                notes: Arc::clone(&notes),
                 blocks: Blocks { all: all.into(), first: 0, format: self.format },
             });
         }

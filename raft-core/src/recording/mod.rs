@@ -44,4 +44,4 @@ pub use contents::{Contents, Part, read};
 pub use error::{Difference, ReadError, ReplayError, Undecodable};
 
 pub use crate::recorded::{checksum_in_stand_in, is_stand_in};
-pub use crate::recorder::{Cause, Label, Recording, fingerprint};
+pub use crate::recorder::{Cause, Label, Note, Recording, fingerprint};

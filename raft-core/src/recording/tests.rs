@@ -242,6 +242,24 @@ fn format_and_not_the_release_decides_whether_a_recording_is_read() {
 }
 
 #[test]
+fn notes_outlast_the_ring_and_failed_dials_displace_no_other_note() {
+    let mut host = Host::new(16 << 10);
+    host.node.note(Timestamp(0), super::Note::Unfit("a\x1b\nb".into()));
+    // Forty single failures, and then a series.
+    for second in (0..800).step_by(20).chain(900..1000) {
+        let (peer, failure) = (NodeId(2), crate::ports::ConnectionFailure::Other);
+        let note = super::Note::Connection { peer, failure, reason: "timeout".into() };
+        host.node.note(Timestamp(second * 1_000_000_000), note);
+    }
+    host.write(2000);
+    let part = contents(&[host.file(), host.file()].concat()).parts.remove(0);
+    assert!(!part.is_first && part.verify().is_ok());
+    assert_eq!(part.notes[0].1, super::Note::Unfit("ab".into()));
+    assert_eq!(part.notes.len(), 33);
+    assert_eq!([1, 31, 32].map(|at| part.notes[at].0.0 / 1_000_000_000), [200, 900, 999]);
+}
+
+#[test]
 fn replay_may_begin_at_each_checkpoint() {
     let mut host = Host::new(16 << 10);
     host.write(200);

@@ -4,7 +4,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
+    BootstrapFingerprint, ConnectionFailure, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal,
+    SnapshotResponse,
 };
 use raft_core::{Message, NodeId};
 
@@ -102,6 +103,10 @@ impl Inbox for NodeInbox {
     fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {
         tracing::error!(target: TARGET, %peer, reason, "a peer refuses this node");
         self.refusals.insert(peer, RefusedBy { refusal, reason: reason.to_owned() });
+    }
+
+    fn connection_failed(&self, peer: NodeId, failure: ConnectionFailure, reason: &str) {
+        self.refusals.add_failure(peer, failure, reason);
     }
 
     fn peer_unreachable(&self, peer: NodeId) {

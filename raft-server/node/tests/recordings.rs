@@ -4,9 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use raft_core::Term;
-use raft_core::recording::{self, Cause};
+use raft_core::ports::ConnectionFailure;
+use raft_core::recording::{self, Cause, Note};
+use raft_core::{NodeId, Term};
 use raft_server_node::{Moment, Node, NodeHandle, RecordingError, RecordingOptions};
+use raft_transport_mem::Hub;
 
 use super::cluster::nodes;
 use super::threaded::{Ports, config, within};
@@ -54,6 +56,32 @@ async fn election_alarm_and_shutdown_each_leave_a_file_that_replays() {
         let [part] = &contents.parts[..] else { panic!("one part") };
         assert_eq!((part.label.cause, part.verify().unwrap().term()), (cause, Term(1)));
     }
+}
+
+/// Neither its term nor its leader ever changes.
+#[tokio::test]
+async fn node_without_a_leader_saves_why_its_connections_fail() {
+    let (directory, hub) = (tempfile::tempdir().unwrap(), Hub::new());
+    let (peer, failure) = (NodeId(2), ConnectionFailure::Refused);
+    let builder = Ports::default().builder(&hub, 1, 3).connect(move |inbox| {
+        inbox.connection_failed(peer, failure, "expired");
+        Ok(hub.join(NodeId(1), inbox))
+    });
+    let builder = builder.config(config(1, |it| *it = Node::settings()));
+    let _node =
+        builder.recording(RecordingOptions::in_directory(directory.path())).start().await.unwrap();
+    saved(directory.path(), Cause::Stall).await;
+    let file = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
+    let notes = recording::read(file.into()).unwrap().parts.remove(0).notes;
+    assert_eq!(notes[0].1, Note::Connection { peer, failure, reason: "expired".into() });
+}
+
+#[tokio::test]
+async fn recording_after_a_restart_has_the_last_file_of_the_killed_process() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("000001-1-00000001-term-1-leader.recording"), "old").unwrap();
+    let node = start(RecordingOptions::in_directory(directory.path())).await;
+    assert!(node.recording(Moment::Now).await.unwrap().starts_with(b"old"));
 }
 
 #[test]

@@ -252,7 +252,7 @@ impl Driver {
         self.submit();
         self.publish(&mut arrivals);
         self.forwarding.respond(&*self.transport);
-        self.incidents.on_cycle(self.now, &self.core, has_paused, &mut arrivals);
+        self.incidents.on_cycle(self.now, &mut self.core, &self.shared, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
         // Among thousands of groups it would have left the caches by the next cycle.
@@ -333,6 +333,7 @@ impl Driver {
                 Effect::Event(event) => {
                     self.peers.on_event(&event, &self.core);
                     self.handover.on_event(&event, &self.core, self.now);
+                    self.incidents.on_event(self.now, &event);
                     self.events.record(event);
                 }
                 Effect::Halt(reason) => self.halt = Some(reason),

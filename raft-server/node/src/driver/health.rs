@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use raft_core::recording::Note;
 use raft_core::{Body, DeclineReason, Input, Message, NodeId, RoleKind, Rpc, TimeoutNowResponse};
 
 use super::cycle::Driver;
@@ -132,6 +133,7 @@ impl Driver {
             let transfers = (transfers + 1).min(DOUBLINGS_MAX);
             self.health.giving_way = Some(GivingWay { since: now, transfers });
             tracing::info!(target: TARGET, "this node transfers its leadership: {}", self.health.own);
+            self.core.note(now, Note::GivesWay(self.health.own.to_string()));
             let id = self.requests.unused_id();
             self.step(Input::TransferLeadership { id, to: None });
         }

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use raft_core::recording::{Cause, Label, Recording};
-use raft_core::{Node, NodeId, Term, Timestamp};
+use raft_core::recording::{Cause, Label, Note, Recording};
+use raft_core::{Event, Node, NodeId, Term, Timestamp};
 
+use super::host_notes::{self, HostNotes};
+use super::service_watch::ServiceWatch;
 use crate::error::StopReason;
 use crate::mailbox::Arrivals;
 use crate::recordings::Keeper;
+use crate::shared::Shared;
 
 /// A file includes this much time after its incident.
 const AFTERMATH: Duration = Duration::from_secs(1);
@@ -16,6 +19,8 @@ const AFTERMATH: Duration = Duration::from_secs(1);
 /// for each of its stalls.
 const INTERVAL_FOR_LEADERS: Duration = Duration::from_secs(5);
 const INTERVAL_FOR_OTHERS: Duration = Duration::from_secs(20);
+/// How often the notes are updated and the service is examined.
+const EXAMINATION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node that stops waits for its last file.
 const LAST_SAVE_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -30,25 +35,51 @@ pub(super) struct Incidents {
     /// The next file. It covers all incidents until then.
     due: Option<(Timestamp, Cause)>,
     last_saved: Option<Timestamp>,
+    next_examination: Timestamp,
+    /// `None` in a node that does not record.
+    examined: Option<Box<(HostNotes, ServiceWatch)>>,
 }
 
 impl Incidents {
     pub(super) fn new(keeper: Option<Arc<Keeper>>, core: &Node) -> Self {
         let leadership = (core.term(), core.leader());
-        Self { keeper, leadership, is_stalled: false, due: None, last_saved: None }
+        Self {
+            keeper,
+            leadership,
+            is_stalled: false,
+            due: None,
+            last_saved: None,
+            next_examination: Timestamp(0),
+            examined: None,
+        }
+    }
+
+    pub(super) fn on_event(&mut self, now: Timestamp, event: &Event) {
+        if matches!(
+            event,
+            Event::FollowerSilent { .. }
+                | Event::FollowerResponds { .. }
+                | Event::TransferFailed { .. }
+        ) {
+            self.plan(now, Cause::Stall, INTERVAL_FOR_OTHERS);
+        }
     }
 
     /// A cycle ends. The driver has several in each election timeout.
     pub(super) fn on_cycle(
         &mut self,
         now: Timestamp,
-        core: &Node,
+        core: &mut Node,
+        shared: &Shared,
         has_paused: bool,
         arrivals: &mut Arrivals,
     ) {
         let Some(has_alarm) = self.keeper.as_ref().map(|keeper| keeper.take_alarm()) else {
             return;
         };
+        if now >= self.next_examination || !arrivals.recording_requests.is_empty() {
+            self.examine(now, core, shared);
+        }
         for request in arrivals.recording_requests.drain(..) {
             if let Some(recording) = take(core, now, Cause::Request) {
                 let _ = request.send(recording);
@@ -63,6 +94,7 @@ impl Incidents {
             self.plan(now, Cause::Stall, INTERVAL_FOR_OTHERS);
         }
         if has_alarm {
+            core.note(now, Note::Alarm);
             self.plan(now, Cause::Alarm, INTERVAL_FOR_LEADERS);
         }
         if let Some(keeper) = &self.keeper
@@ -72,6 +104,20 @@ impl Incidents {
             self.last_saved = Some(now);
             take(core, now, cause).into_iter().for_each(|recording| keeper.save(recording));
         }
+    }
+
+    /// Completes the notes before [`on_stop`](Self::on_stop).
+    pub(super) fn note_stop(
+        &mut self,
+        now: Timestamp,
+        core: &mut Node,
+        shared: &Shared,
+        reason: &StopReason,
+    ) {
+        if let Some((notes, _)) = self.examined.as_deref_mut() {
+            notes.update(now, core, shared);
+        }
+        core.note(now, host_notes::of_stop(reason));
     }
 
     /// The core makes no further step.
@@ -103,12 +149,30 @@ impl Incidents {
         }
     }
 
+    fn examine(&mut self, now: Timestamp, core: &mut Node, shared: &Shared) {
+        self.next_examination = now.after(EXAMINATION_INTERVAL);
+        let (notes, service) = &mut **self.examined.get_or_insert_default();
+        let has_other_health = notes.update(now, core, shared);
+        let applied = core.leader_in_contact().map(|_| core.applied_index());
+        let needs_file = service.needs_file(now, applied, core.last_log().index);
+        // A node that has just started waits for its first election, whose file must not be delayed.
+        if applied.is_none() && self.last_saved.is_none() && needs_file {
+            self.plan(now.after(INTERVAL_FOR_LEADERS), Cause::Stall, INTERVAL_FOR_LEADERS);
+        } else if needs_file || has_other_health {
+            let interval = applied.map_or(INTERVAL_FOR_LEADERS, |_| INTERVAL_FOR_OTHERS);
+            self.plan(now, Cause::Stall, interval);
+        }
+    }
+
     fn plan(&mut self, now: Timestamp, cause: Cause, interval: Duration) {
         let permitted = self.last_saved.map_or(now, |last| last.after(interval));
         let due = permitted.max(now.after(AFTERMATH));
         self.due = Some(match self.due {
+            // A file that is planned for less must not cut off the end of an election.
+            Some((_, Cause::Stall)) if cause == Cause::LeaderChange => (due, cause),
             // The file of an election is found by its cause.
             Some((planned, Cause::LeaderChange)) => (planned.min(due), Cause::LeaderChange),
+            Some((planned, before)) if cause == Cause::Stall => (planned.min(due), before),
             Some((planned, _)) => (planned.min(due), cause),
             None => (due, cause),
         });

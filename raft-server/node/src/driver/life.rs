@@ -2,6 +2,7 @@
 
 use std::mem;
 
+use raft_core::recording::Note;
 use raft_core::{Body, Input, LogId, Message, Refusal, RoleKind};
 use tokio::sync::oneshot;
 
@@ -72,6 +73,9 @@ impl Driver {
         }
         let steps_down = self.life.has_lost_data() || self.core.role() != RoleKind::Leader;
         if self.life.is_excluded() && self.core.role() != RoleKind::Follower && steps_down {
+            if self.core.role() == RoleKind::Leader {
+                self.core.note(self.now, Note::GivesWay("it has lost its data".to_owned()));
+            }
             self.step(Input::StepDown);
         }
         if let Some(leader) = self.core.leader_in_contact().filter(|_| self.is_muted()) {

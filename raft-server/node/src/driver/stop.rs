@@ -42,6 +42,7 @@ impl Driver {
 
     /// Waits until the threads have finished their work, ends all requests, and frees the transport.
     pub(super) async fn shut_down(mut self: Box<Self>, reason: StopReason) {
+        self.incidents.note_stop(self.now, &mut self.core, &self.shared, &reason);
         self.incidents.on_stop(self.now, &self.core, &reason);
         self.publish_last_status();
         self.shared.leading.send(None);

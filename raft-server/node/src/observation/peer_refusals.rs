@@ -1,10 +1,11 @@
-//! The peers that refuse this node.
+//! The peers that refuse this node, and why connections have failed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 
-use raft_core::NodeId;
-use raft_core::ports::PeerRefusal;
+use raft_core::ports::{ConnectionFailure, PeerRefusal};
+use raft_core::{MEMBERS_MAX, NodeId};
 use tokio::sync::watch;
 
 use crate::published::Published;
@@ -24,6 +25,8 @@ pub(crate) struct PeerRefusals {
     by_peer: Published<BTreeMap<NodeId, RefusedBy>>,
     /// The number of entries, so that a message of a peer needs no lock while there are none.
     count: AtomicUsize,
+    /// The failures that are not yet in the recording, with their reasons.
+    failures: Mutex<BTreeMap<(NodeId, ConnectionFailure), String>>,
 }
 
 impl PeerRefusals {
@@ -45,6 +48,18 @@ impl PeerRefusals {
             self.count.store(by_peer.len(), Ordering::Relaxed);
             removed
         });
+    }
+
+    pub(crate) fn add_failure(&self, peer: NodeId, failure: ConnectionFailure, reason: &str) {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        // A node that does not record never takes them.
+        if failures.len() < MEMBERS_MAX {
+            failures.insert((peer, failure), reason.to_owned());
+        }
+    }
+
+    pub(crate) fn take_failures(&self) -> BTreeMap<(NodeId, ConnectionFailure), String> {
+        std::mem::take(&mut self.failures.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn current(&self) -> BTreeMap<NodeId, RefusedBy> {

@@ -100,6 +100,16 @@ pub(super) fn select(
     Ok((before.into_iter().chain(later.into_iter().take(1)).collect(), after.is_none()))
 }
 
+/// The last file of the previous process, if this process has started recently. It shows whether that process was killed.
+pub(super) fn before_start(
+    directory: &Path,
+    cluster: ClusterId,
+    started: SystemTime,
+) -> Option<SavedRecording> {
+    started.elapsed().ok().filter(|&age| age < STOP_AGE_MAX)?;
+    list(directory).ok()?.into_iter().rfind(|it| it.cluster == short(cluster) && it.time < started)
+}
+
 /// Writes a recording, and removes those for which there is no room then. It is not synced: that would delay the syncs of the
 /// log at all members just after an election, and would not return on a stalled disk.
 pub(super) fn save(

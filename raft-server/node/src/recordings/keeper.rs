@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fs, thread};
 
 use raft_core::ClusterId;
@@ -23,6 +23,7 @@ const READERS_MAX: usize = 2;
 pub(crate) struct Keeper {
     options: RecordingOptions,
     cluster: ClusterId,
+    started: SystemTime,
     /// A thread that reads the directory holds one, also after its caller has given up: the disk may never respond.
     pub(crate) readers: Arc<Semaphore>,
     /// How many files are being written or wait for that, for tasks and for threads.
@@ -40,6 +41,7 @@ impl Keeper {
         Self {
             options,
             cluster,
+            started: SystemTime::now(),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             saves: watch::Sender::new(0),
             saves_ended: Default::default(),
@@ -106,7 +108,10 @@ impl Keeper {
     pub(crate) fn read(&self, moment: Moment) -> io::Result<(Vec<u8>, bool)> {
         let (files, needs_ring) = self.select(moment)?;
         let mut bytes = Vec::new();
-        for file in files {
+        let directory = self.options.directory.as_ref().filter(|_| moment == Moment::Now);
+        let previous =
+            directory.and_then(|it| directory::before_start(it, self.cluster, self.started));
+        for file in previous.filter(|it| !files.contains(it)).into_iter().chain(files) {
             match fs::File::open(&file.path) {
                 Ok(mut file) => drop(io::Read::read_to_end(&mut file, &mut bytes)?),
                 // It has just made room for another one.
