@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::Timestamp;
-use raft_core::recording::{self, Cause, Label};
+use raft_core::recording::{self, Cause, Label, Note};
 
 use crate::Cluster;
 use crate::replay::{Point, Replay, ReplayError, Window};
@@ -18,7 +18,13 @@ pub(super) const fn ring_bytes(seed: u64) -> usize {
 /// Adds the file of a core that ends. Its wall clock tells only the order of the files.
 pub(super) fn add_file(files: &mut Vec<u8>, core: &raft_core::Node) {
     let unix_time = Some(Duration::from_nanos(files.len() as u64));
-    let label = Label { cause: Cause::Shutdown, now: Timestamp(0), unix_time };
+    let mut label = Label { cause: Cause::Request, now: Timestamp(0), unix_time };
+    match core.recording(label).as_ref().and_then(|it| it.notes().last()) {
+        Some((_, Note::ShutDown)) => label.cause = Cause::Shutdown,
+        Some((_, Note::Failed(_))) => label.cause = Cause::Failure,
+        // A process that crashes records no stop.
+        _ => {}
+    }
     files.extend(core.recording(label).map(|recording| recording.to_vec()).unwrap_or_default());
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use raft_core::recording::Cause;
 use raft_core::{NodeId, RoleCause, Term};
 
+use super::findings::Finding;
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::silence::{Silence, explain_step_down, step_down};
 use super::track::{Campaign, MILLISECOND, Mark, Place, Track};
@@ -14,7 +15,7 @@ use super::words::span;
 const STOP_TIME: u64 = 10_000 * MILLISECOND;
 
 /// All elections of the tracks.
-pub(super) fn elections(tracks: &[Track]) -> Vec<Incident> {
+pub(super) fn elections(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
     let mut first_known: BTreeMap<Term, (u64, Place, NodeId)> = BTreeMap::new();
     for (at, track) in tracks.iter().enumerate() {
         for &(step, mark) in &track.marks {
@@ -25,6 +26,10 @@ pub(super) fn elections(tracks: &[Track]) -> Vec<Incident> {
                 | Mark::SteppedDown(_)
                 | Mark::Transfers { .. }
                 | Mark::Unreachable(_)
+                | Mark::Woken
+                | Mark::Silent(_)
+                | Mark::TransferFailed(_)
+                | Mark::ApplyFailed
                 | Mark::Paused => continue,
             };
             let known = (track.time(step), (at, step), leader);
@@ -36,10 +41,15 @@ pub(super) fn elections(tracks: &[Track]) -> Vec<Incident> {
         let knew_before = |it: &Track| it.first_led_term == Some(term) && it.began() < known.0;
         !tracks.iter().any(knew_before)
     });
-    first_known.into_iter().map(|(term, known)| election(tracks, term, known)).collect()
+    first_known.into_iter().map(|(term, known)| election(tracks, findings, term, known)).collect()
 }
 
-fn election(tracks: &[Track], term: Term, (time, place, leader): (u64, Place, NodeId)) -> Incident {
+fn election(
+    tracks: &[Track],
+    findings: &[Finding],
+    term: Term,
+    (time, place, leader): (u64, Place, NodeId),
+) -> Incident {
     let all = tracks
         .iter()
         .enumerate()
@@ -62,7 +72,7 @@ fn election(tracks: &[Track], term: Term, (time, place, leader): (u64, Place, No
         Some(telling @ &(at, campaign)) => match outlasting_contact(tracks, at, campaign, time) {
             Some((voter, silence)) => {
                 let (id, long) = (tracks[at].node, span(time - began(telling)));
-                let why = silence.explain(&mut evidence);
+                let why = silence.explain(findings, &mut evidence);
                 let why = format!(
                     "Node {id} had campaigned for {long} without a quorum. Then, at node {voter}, {why}."
                 );
@@ -71,17 +81,27 @@ fn election(tracks: &[Track], term: Term, (time, place, leader): (u64, Place, No
             None => {
                 let earliest = began(telling).saturating_sub(2 * tracks[at].election_timeout);
                 let first = campaigns.iter().map(began).filter(|&began| began >= earliest).min();
-                (explain_campaign(tracks, at, campaign, &mut evidence), first.unwrap_or(time))
+                (
+                    explain_campaign(tracks, findings, at, campaign, &mut evidence),
+                    first.unwrap_or(time),
+                )
             }
         },
     };
     let title = format!("node {leader} became the leader of term {term}");
     let outage = telling.and_then(|it| outage(tracks, it.1, time)).unwrap_or_default();
     let answer = format!("Node {leader} became the leader of term {term}{outage}. {why}");
+    let is_forced = evidence.iter().any(|&(at, step)| tracks[at].gives_way(step).is_some());
     let is_intended =
-        term == Term(1) || telling.is_some_and(|it| it.1.cause == RoleCause::TransferRequested);
+        !is_forced && telling.is_some_and(|it| it.1.cause == RoleCause::TransferRequested);
     let incident = Incident::new(IncidentKind::Election(term), time, title, answer);
-    let urgency = if is_intended { Urgency::Intended } else { Urgency::Usual };
+    let urgency = if term == Term(1) {
+        Urgency::Routine
+    } else if is_intended {
+        Urgency::Intended
+    } else {
+        Urgency::Usual
+    };
     Incident { urgency, ..incident.since(first, evidence) }
 }
 
@@ -102,7 +122,8 @@ fn outlasting_contact<'a>(
     campaign: &Campaign,
     elected: u64,
 ) -> Option<(NodeId, Silence<'a>)> {
-    let (candidate, (former, _)) = (&tracks[at], campaign.former?);
+    let candidate = &tracks[at];
+    let (former, _) = campaign.former.filter(|it| it.0 != candidate.node)?;
     let long_after = candidate.time(campaign.step).saturating_add(3 * candidate.election_timeout);
     let others = tracks
         .iter()
@@ -122,6 +143,7 @@ fn outlasting_contact<'a>(
 /// Why a node has begun a campaign, as a sentence.
 pub(super) fn explain_campaign(
     tracks: &[Track],
+    findings: &[Finding],
     at: usize,
     campaign: &Campaign,
     evidence: &mut Vec<Place>,
@@ -131,15 +153,15 @@ pub(super) fn explain_campaign(
     evidence.push(place);
     let why = match (campaign.cause, campaign.former) {
         (RoleCause::TransferRequested, Some((leader, _))) => {
-            transfer(tracks, leader, time, evidence)
+            transfer(tracks, (leader, id), time, evidence)
         }
         (RoleCause::Requested, _) => "its host requested that".to_owned(),
         (_, Some((leader, _))) if leader != id => {
-            Silence::before(tracks, place, leader, true).explain(evidence)
+            Silence::before(tracks, place, leader, true).explain(findings, evidence)
         }
         (_, Some(_)) => step_down(track, time).map_or_else(
             || "it had stepped down".to_owned(),
-            |(step, cause)| explain_step_down(tracks, (at, step), cause, evidence),
+            |(step, cause)| explain_step_down(tracks, findings, (at, step), cause, evidence),
         ),
         (_, None) if track.part.is_first => {
             format!(
@@ -152,19 +174,33 @@ pub(super) fn explain_campaign(
     format!("Node {id} campaigned because {why}.")
 }
 
-fn transfer(tracks: &[Track], leader: NodeId, time: u64, evidence: &mut Vec<Place>) -> String {
+fn transfer(
+    tracks: &[Track],
+    (leader, to): (NodeId, NodeId),
+    time: u64,
+    evidence: &mut Vec<Place>,
+) -> String {
     let begun = tracks.iter().enumerate().filter(|(_, it)| it.node == leader && it.began() <= time);
     let reason = begun.max_by_key(|(_, it)| it.began()).and_then(|(at, track)| {
         let recent = track.marks_until(time).take_while(|it| time - track.time(it.0) < STOP_TIME);
         let (step, mark) = recent.into_iter().find(|it| matches!(it.1, Mark::Transfers { .. }))?;
         evidence.push((at, step));
+        if let Some(why) = track.gives_way(step) {
+            return Some(format!(" by itself, because {why}"));
+        }
+        let is_preferred =
+            track.membership_at(time).is_some_and(|it| it.priority(to) > it.priority(leader));
+        if is_preferred && mark == (Mark::Transfers { is_requested: false }) {
+            return Some(format!(" by itself, because the priority of node {to} is higher"));
+        }
         let stops =
             track.stop() == Some(Cause::Shutdown) && track.end() < time.saturating_add(STOP_TIME);
-        Some(match (mark == Mark::Transfers { is_requested: true }, stops) {
+        let reason = match (mark == Mark::Transfers { is_requested: true }, stops) {
             (true, true) => " before it was shut down",
             (true, false) => " on request",
             (false, _) => " by itself, because of their priorities or a change of the members",
-        })
+        };
+        Some(reason.to_owned())
     });
     format!("node {leader} transferred its leadership to it{}", reason.unwrap_or_default())
 }

@@ -20,6 +20,8 @@ pub struct Incident {
     pub answer: String,
     /// The time of the first step that belongs to it: for an election, the start of the first campaign.
     pub(super) began: u64,
+    /// The end of an outage or a fault, whose `time` is its start.
+    pub(super) ended: u64,
     /// The steps that show the cause.
     pub(super) evidence: Vec<Place>,
     pub(super) urgency: Urgency,
@@ -28,10 +30,12 @@ pub struct Incident {
 /// What counts before the kind when the main incident is chosen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Urgency {
-    /// An election that no fault has caused, or a change between releases.
+    /// The first election or the final shutdown of a cluster, or a change between releases.
+    Routine,
+    /// What an operator has requested.
     Intended,
     Usual,
-    /// A defect, a failure, or a cluster that has no leader at the end.
+    /// A defect, a failure, or a cluster that has no service at the end.
     High,
 }
 
@@ -47,8 +51,12 @@ pub enum IncidentKind {
     Pause,
     /// A write to a disk has taken a second or longer.
     Stall,
+    /// Another fault or an action of an operator, such as a stop, a failed link, a refused connection or a membership change.
+    Disturbance,
     /// A node has campaigned, and no other leader was elected.
     Campaign,
+    /// The cluster has served no writes for an election timeout, and for at least half a second.
+    Outage,
     /// The leader of this term was elected.
     Election(Term),
     /// A node has stopped, because of its disk, its state machine or an assertion.
@@ -67,9 +75,16 @@ impl Incident {
             title,
             answer,
             began: time,
+            ended: time,
             evidence: Vec::new(),
             urgency: if kind >= IncidentKind::Failure { Urgency::High } else { Urgency::Usual },
         }
+    }
+
+    /// The last incident of the highest rank is the main one. Outages and elections are equally serious.
+    pub(super) const fn rank(&self) -> (Urgency, IncidentKind) {
+        let is_election = matches!(self.kind, IncidentKind::Election(_));
+        (self.urgency, if is_election { IncidentKind::Outage } else { self.kind })
     }
 
     pub(super) fn since(self, began: u64, evidence: Vec<Place>) -> Self {

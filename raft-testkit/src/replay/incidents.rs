@@ -3,17 +3,20 @@
 use raft_core::recording::Cause;
 
 use super::elections::{elections, explain_campaign};
+use super::findings::{self, Finding, Topic};
 use super::incident::{Incident, IncidentKind, Urgency};
+use super::outages::outages;
 use super::repeat::Ending;
 use super::track::{Campaign, MILLISECOND, Mark, Track};
-use super::words::{nanos, seconds, span};
+use super::words::{nanos, seconds, sentence, span};
 
 /// A write that takes this long is an incident.
 const STALL_TIME: u64 = 1000 * MILLISECOND;
 
 /// All incidents of the tracks, in no order.
 pub(super) fn find(tracks: &[Track]) -> Vec<Incident> {
-    let mut incidents = elections(tracks);
+    let findings = findings::find(tracks);
+    let mut incidents = elections(tracks, &findings);
     let elected: Vec<_> = incidents.iter().map(|it| (it.kind, nanos(it.time))).collect();
     for (at, track) in tracks.iter().enumerate() {
         let is_in_vain = |it: &&Campaign| match (it.former, it.end) {
@@ -29,18 +32,70 @@ pub(super) fn find(tracks: &[Track]) -> Vec<Incident> {
             (None, Some(_)) => false,
             (_, None) => true,
         };
-        incidents
-            .extend(track.campaigns.iter().filter(is_in_vain).map(|it| in_vain(tracks, at, it)));
+        incidents.extend(
+            track.campaigns.iter().filter(is_in_vain).map(|it| in_vain(tracks, &findings, at, it)),
+        );
         incidents.extend(stalls(track, at).chain(pauses(track, at)).chain(ending(track, at)));
-        incidents.extend(change(tracks, at));
     }
+    let others: Vec<_> =
+        findings.iter().filter_map(|it| disturbance(tracks, it, &incidents)).collect();
+    incidents.extend(others);
+    let outages = outages(tracks, &findings);
+    incidents.iter_mut().for_each(|it| add_context(tracks, it, &findings, &outages));
+    incidents.extend(outages);
+    incidents.extend((0..tracks.len()).filter_map(|at| change(tracks, at)));
     incidents
 }
 
-fn in_vain(tracks: &[Track], at: usize, campaign: &Campaign) -> Incident {
+/// The incident of a finding, unless it is listed as a pause, a stall or a failure.
+fn disturbance(tracks: &[Track], finding: &Finding, listed: &[Incident]) -> Option<Incident> {
+    let is_same = |it: &Incident| {
+        matches!(
+            (it.kind, finding.topic),
+            (IncidentKind::Pause, Topic::Pause)
+                | (IncidentKind::Stall, Topic::Disk)
+                | (IncidentKind::Failure, Topic::Absence)
+        ) && finding.overlaps(&(it.began..it.ended))
+            && it.evidence.iter().any(|place| place.0 == finding.evidence.0)
+    };
+    (!listed.iter().any(is_same)).then(|| {
+        let (title, answer) = (finding.title.clone(), sentence(&finding.clause()));
+        let incident = Incident::new(IncidentKind::Disturbance, finding.times.start, title, answer);
+        let ended = finding.times.end.min(tracks.iter().map(Track::end).max().unwrap_or(0));
+        Incident { ended, evidence: vec![finding.evidence], urgency: finding.urgency, ..incident }
+    })
+}
+
+/// Adds to an answer the outage that its incident is part of, and what else was wrong then.
+fn add_context(
+    tracks: &[Track],
+    incident: &mut Incident,
+    findings: &[Finding],
+    outages: &[Incident],
+) {
+    let (time, timeout) = (nanos(incident.time), tracks[0].outage_time());
+    let mut times = incident.began.saturating_sub(timeout)..time.saturating_add(timeout);
+    if let IncidentKind::Election(_) = incident.kind {
+        times.start =
+            incident.evidence.iter().map(|it| tracks[it.0].time(it.1)).fold(times.start, u64::min);
+    }
+    if let Some(outage) = outages.iter().find(|it| it.began <= time && time <= it.ended) {
+        times.start = times.start.min(outage.began);
+        incident.answer += &format!(" {}", sentence(&outage.title));
+        if outage.urgency == Urgency::Routine && incident.kind == IncidentKind::Campaign {
+            incident.urgency = Urgency::Routine;
+        }
+    }
+    let others = findings::sentences(findings, &times, &incident.answer);
+    if !others.is_empty() {
+        incident.answer += &format!(" Also at that time:{others}");
+    }
+}
+
+fn in_vain(tracks: &[Track], findings: &[Finding], at: usize, campaign: &Campaign) -> Incident {
     let (track, mut evidence) = (&tracks[at], Vec::new());
     let (id, began) = (track.node, track.time(campaign.step));
-    let why = explain_campaign(tracks, at, campaign, &mut evidence);
+    let why = explain_campaign(tracks, findings, at, campaign, &mut evidence);
     let outcome = match campaign.end {
         Some((step, leader, _)) => {
             format!(
@@ -109,12 +164,13 @@ pub(super) fn change(tracks: &[Track], at: usize) -> Option<Incident> {
     let evidence = vec![(at, track.steps.len() - 1)];
     let incident =
         Incident::new(IncidentKind::OtherRelease, end, title, answer).since(end, evidence);
-    Some(Incident { urgency: Urgency::Intended, ..incident })
+    Some(Incident { urgency: Urgency::Routine, ..incident })
 }
 
 fn ending(track: &Track, at: usize) -> Option<Incident> {
     let id = track.node;
     let is_last = track.part.reaches_label && track.rest.is_none();
+    let failure = format!("because {}: its log has the error", track.failure());
     let (kind, what, details) = match (&track.ending, is_last.then_some(track.part.label.cause)) {
         (Ending::Differs(how) | Ending::Fails(how), _) if track.change().is_none() => {
             (IncidentKind::Difference, "differs from its recording", how.as_str())
@@ -132,11 +188,9 @@ fn ending(track: &Track, at: usize) -> Option<Incident> {
             "failed an assertion",
             "outside of the core: its log has the message",
         ),
-        (Ending::Complete, Some(Cause::Failure)) => (
-            IncidentKind::Failure,
-            "stopped",
-            "because its disk or its state machine failed: its log has the error",
-        ),
+        (Ending::Complete, Some(Cause::Failure)) => {
+            (IncidentKind::Failure, "stopped", failure.as_str())
+        }
         (Ending::Complete | Ending::Differs(_) | Ending::Fails(_), _) => return None,
     };
     let (title, answer) = (format!("node {id} {what}"), format!("Node {id} {what} {details}."));

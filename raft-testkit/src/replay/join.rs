@@ -27,6 +27,7 @@ pub(super) fn join(tracks: &mut [Track]) {
             _ => ambiguous.push((sendings, arrivals)),
         }
     }
+    timeline::find_clock_jumps(tracks);
     timeline::place(tracks);
     for (sendings, arrivals) in ambiguous {
         let (sendings, arrivals) =

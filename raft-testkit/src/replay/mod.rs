@@ -19,15 +19,20 @@
 mod elections;
 mod error;
 mod files;
+mod findings;
 mod folding;
 mod incident;
 mod incidents;
 mod join;
+#[cfg(all(test, feature = "nodes"))]
+mod judge;
+mod outages;
 mod point;
 mod recorded_cluster;
 mod repeat;
 mod rows;
 mod selection;
+mod service;
 mod silence;
 mod timeline;
 mod track;

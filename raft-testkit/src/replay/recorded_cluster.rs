@@ -102,10 +102,11 @@ impl Replay {
     }
 
     /// The last one of the most serious kind. A cluster's first election and transfers of the leadership count only if nothing
-    /// else has happened, and a cluster without a leader at the end is more serious than any election.
+    /// else has happened, and a cluster without service at the end is more serious than any election. Other outages rank
+    /// with elections.
     #[must_use]
     pub fn main_incident(&self) -> Option<&Incident> {
-        self.incidents.iter().max_by_key(|it| (it.urgency, it.kind))
+        self.incidents.iter().max_by_key(|it| it.rank())
     }
 
     /// The first difference from a recording of this release or violation of a rule, if there is one.
@@ -136,9 +137,13 @@ impl Replay {
     pub fn moment(&self, time: Duration) -> Result<Incident, ReplayError> {
         let (at, second) = (self.within(time)?, Duration::from_secs(1));
         let distance = |it: &Incident| {
-            Duration::from_nanos(it.began.saturating_sub(at)).max(time.saturating_sub(it.time))
+            Duration::from_nanos(it.began.saturating_sub(at).max(at.saturating_sub(it.ended)))
         };
-        let near = self.incidents.iter().filter(|it| distance(it) <= second);
+        // The start and the end of these are known.
+        let is_period =
+            |it: &Incident| matches!(it.kind, IncidentKind::Outage | IncidentKind::Disturbance);
+        let margin = |it| if is_period(it) { second / 4 } else { second };
+        let near = self.incidents.iter().filter(|&it| distance(it) <= margin(it));
         let found =
             near.max_by_key(|it| (it.time.abs_diff(time) < Duration::from_millis(1), it.kind));
         Ok(found.cloned().unwrap_or_else(|| {

@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
-use raft_core::recording::Cause;
 use raft_core::{NodeId, RoleCause};
 
-use super::track::{Fate, MILLISECOND, Mark, Passage, PassageKind, Place, Track, fate};
+use super::findings::{Finding, Topic};
+use super::track::{
+    Fate, MILLISECOND, Mark, PROMPT_TIME, Passage, PassageKind, Place, Track, fate,
+};
 use super::words::{counted, span};
 
-/// A message that takes longer does not show that its link works.
-const PROMPT_TIME: u64 = 250 * MILLISECOND;
 /// The messages that have waited for a paused node are handled in this time.
 const CATCH_UP_TIME: u64 = 5 * MILLISECOND;
 /// So many followers are named as the reason why a leader has stepped down.
@@ -54,42 +54,52 @@ impl<'a> Silence<'a> {
     }
 
     /// How long it has lasted, and why. Adds the steps that show it.
-    pub(super) fn explain(&self, evidence: &mut Vec<Place>) -> String {
+    pub(super) fn explain(&self, findings: &[Finding], evidence: &mut Vec<Place>) -> String {
         evidence.extend(self.last_step.map(|step| (self.listener, step)));
         let at_least = if self.last_step.is_some() { "" } else { "at least " };
         let length = span(self.until - self.since);
         format!(
             "nothing arrived from node {} for {at_least}{length}; {}",
             self.speaker,
-            self.cause(evidence)
+            self.cause(findings, evidence)
         )
     }
 
-    fn cause(&self, evidence: &mut Vec<Place>) -> String {
+    /// The first of the findings that are `wanted` and overlap the silence.
+    fn found(
+        &self,
+        findings: &[Finding],
+        evidence: &mut Vec<Place>,
+        wanted: impl Fn(&Finding) -> bool,
+    ) -> Option<String> {
+        let finding =
+            findings.iter().find(|it| wanted(it) && it.overlaps(&(self.since..self.until)))?;
+        evidence.push(finding.evidence);
+        Some(finding.clause())
+    }
+
+    fn cause(&self, findings: &[Finding], evidence: &mut Vec<Place>) -> String {
+        let (id, listener) = (self.speaker, self.tracks[self.listener].node);
+        let is_away = |it: &Finding| {
+            it.times.end > self.since
+                && (it.is(Topic::Absence, id) || it.is_between(Topic::Refusal, id, listener))
+        };
+        if let Some(why) = self.found(findings, evidence, is_away) {
+            return why;
+        }
         let of_speaker = self.tracks.iter().enumerate().filter(|(_, it)| it.node == self.speaker);
         let begun =
             of_speaker.filter(|(_, it)| it.began() <= self.since).max_by_key(|(_, it)| it.began());
         let Some((at, speaker)) = begun else { return self.not_recorded(evidence) };
-        let id = self.speaker;
         if speaker.end() < self.until {
-            return match speaker
-                .stop()
-                .filter(|_| speaker.end() + speaker.election_timeout >= self.since)
-            {
-                Some(Cause::Shutdown) => format!("node {id} was shut down"),
-                Some(Cause::Assertion) => format!("node {id} stopped, because an assertion failed"),
-                Some(_) => {
-                    format!("node {id} stopped, because its disk or its state machine failed")
-                }
-                None => self.not_recorded(evidence),
-            };
+            return self.not_recorded(evidence);
         }
         let stepped_down = step_down(speaker, self.until).filter(|_| self.is_of_leader);
         let has_own_reason = |&(_, cause): &(usize, RoleCause)| {
             !matches!(cause, RoleCause::QuorumLost | RoleCause::HigherTerm)
         };
         let why_stepped_down = |(step, cause), evidence: &mut _| {
-            explain_step_down(self.tracks, (at, step), cause, evidence)
+            explain_step_down(self.tracks, findings, (at, step), cause, evidence)
         };
         if let Some(found) = stepped_down.filter(has_own_reason) {
             return why_stepped_down(found, evidence);
@@ -97,6 +107,9 @@ impl<'a> Silence<'a> {
         let leads_until = stepped_down.map_or(self.until, |(step, _)| speaker.time(step));
         (self.pause(at, leads_until, evidence))
             .or_else(|| self.pause(self.listener, 0, evidence))
+            .or_else(|| {
+                self.found(findings, evidence, |it| it.is_between(Topic::PoorLink, id, listener))
+            })
             .or_else(|| self.link(at, leads_until, evidence))
             // A follower only responds.
             .or_else(|| {
@@ -164,7 +177,10 @@ impl<'a> Silence<'a> {
         let later = self.since + (self.until - self.since) / 4
             ..self.until + listener.election_timeout / 4 + 1;
         let back: Vec<_> = self.sent(listener, id, later).map(|(_, fate)| fate).collect();
-        let verdict = if back.iter().any(|fate| matches!(fate, Fate::Arrived(..PROMPT_TIME))) {
+        let verdict = if matches!(first_fate, Fate::Arrived(..PROMPT_TIME)) {
+            // So short a delay is no failure of the link.
+            String::new()
+        } else if back.iter().any(|fate| matches!(fate, Fate::Arrived(..PROMPT_TIME))) {
             format!(
                 ", while those of node {other} reached it: the link from node {id} to node {other} failed in that direction only"
             )
@@ -214,7 +230,7 @@ impl<'a> Silence<'a> {
         sent.map(move |it| (it, fate(self.tracks, from, it)))
     }
 
-    /// What the listener and a later process of the speaker show.
+    /// What the listener alone shows.
     fn not_recorded(&self, evidence: &mut Vec<Place>) -> String {
         let (id, listener) = (self.speaker, &self.tracks[self.listener]);
         let marks = listener
@@ -229,17 +245,11 @@ impl<'a> Silence<'a> {
                 span(listener.time(step) - self.since)
             )
         });
-        let later = self.tracks.iter().filter(|it| it.node == id && it.began() > self.since);
-        let next = later.min_by_key(|it| it.began());
-        let restart = next.filter(|it| it.part.is_first).map(|it| span(it.began() - self.since));
-        match (closed, restart) {
-            (Some(closed), Some(later)) => format!(
-                "{closed}, and node {id} started again {later} later without a recording of its stop: its process was killed or crashed"
+        match closed {
+            Some(closed) => format!(
+                "{closed}, as when its process is killed or its link fails; the recording of node {id} is missing for that time, so the cause is unknown"
             ),
-            (Some(closed), None) => format!(
-                "{closed}, as when its process is killed; the recording of node {id} is missing for that time"
-            ),
-            (None, _) => format!(
+            None => format!(
                 "the recording of node {id} is missing for that time, and its connection stayed open: its machine may have failed, been paused or been cut off"
             ),
         }
@@ -255,32 +265,47 @@ pub(super) fn step_down(track: &Track, time: u64) -> Option<(usize, RoleCause)> 
     )
 }
 
-/// Why a leader has stepped down in a step.
+/// Why a leader has stepped down in a step, and why its followers were silent.
 pub(super) fn explain_step_down(
     tracks: &[Track],
+    findings: &[Finding],
     place: Place,
     cause: RoleCause,
     evidence: &mut Vec<Place>,
 ) -> String {
     let track = &tracks[place.0];
-    let id = track.node;
+    let (id, mut why) = (track.node, reason_of_step_down(track, place.1, cause));
     evidence.push(place);
     if cause == RoleCause::StorageStalled {
-        let write = track.slow_write_at(track.time(place.1));
-        evidence.extend(write.map(|(step, _)| (place.0, step)));
-        let time = write.map_or_else(|| "too long".to_owned(), |(_, time)| span(time));
-        format!("node {id}'s disk had been syncing for {time}, so it stepped down")
+        evidence.extend(track.slow_write_at(track.time(place.1)).map(|(step, _)| (place.0, step)));
     } else if cause == RoleCause::QuorumLost {
-        let others = track.members.iter().filter(|&&member| member != id);
+        let membership = track.membership_at(track.time(place.1));
+        let others = track
+            .members
+            .iter()
+            .filter(|&&member| member != id && membership.is_none_or(|it| it.is_voter(member)));
         let silences = others.map(|&member| Silence::before(tracks, place, member, false));
         let mut silences: Vec<_> =
             silences.filter(|it| it.until - it.since > track.election_timeout / 2).collect();
         // The last ones have cost it the quorum.
         silences.sort_by_key(|it| std::cmp::Reverse(it.since));
         let named = silences.iter().take(NAMED_FOLLOWERS_MAX);
-        let reasons: String =
-            named.map(|it| format!(". At node {id}, {}", it.explain(evidence))).collect();
-        format!("node {id} stepped down without contact to a quorum{reasons}")
+        why.extend(named.map(|it| format!(". At node {id}, {}", it.explain(findings, evidence))));
+    }
+    why
+}
+
+/// Why a leader has stepped down in a step, as far as it knew.
+pub(super) fn reason_of_step_down(track: &Track, step: usize, cause: RoleCause) -> String {
+    let id = track.node;
+    if cause == RoleCause::StorageStalled {
+        let write = track.slow_write_at(track.time(step));
+        let time = write.map_or_else(|| "too long".to_owned(), |(_, time)| span(time));
+        format!("node {id}'s disk had been syncing for {time}, so it stepped down")
+    } else if cause == RoleCause::QuorumLost {
+        format!("node {id} stepped down without contact to a quorum")
+    } else if let Some(why) = track.gives_way(step) {
+        format!("node {id} stepped down, because {why}")
     } else if cause == RoleCause::Removed {
         format!("node {id} stepped down, because it is no longer a voter")
     } else if cause == RoleCause::Requested {

@@ -4,7 +4,7 @@
 //! follows the fastest clock, and a clock that stood still catches up with the next message. Wall clocks place only the tracks
 //! that no message connects with the others, and tell the order of the processes of one node.
 
-use super::track::Track;
+use super::track::{Mark, Track};
 
 /// So many messages decide where a track begins.
 const FIRST_MESSAGES: usize = 100;
@@ -21,6 +21,37 @@ pub(super) fn place(tracks: &mut [Track]) {
     advance(tracks, corrected);
     let first = tracks.iter().map(Track::began).min().unwrap_or(0);
     tracks.iter_mut().flat_map(|track| &mut track.steps).for_each(|step| step.time -= first);
+}
+
+/// Replaces the pauses that were jumps of a clock. The axis leaves those out.
+pub(super) fn find_clock_jumps(tracks: &mut [Track]) {
+    for at in 0..tracks.len() {
+        let pauses = tracks[at].marks.iter().filter(|it| it.1 == Mark::Paused);
+        let jumps: Vec<_> =
+            pauses.filter_map(|it| Some((it.0, jump(tracks, &tracks[at], it.0)?))).collect();
+        tracks[at].marks.retain(|it| !jumps.iter().any(|jump| *it == (jump.0, Mark::Paused)));
+        tracks[at].clock_jumps = jumps;
+    }
+}
+
+/// The length of the gap before a step, if a round trip across it took a peer less than half as long.
+fn jump(tracks: &[Track], track: &Track, step: usize) -> Option<u64> {
+    let length = track.steps[step].local.saturating_sub(track.steps[step - 1].local);
+    let earlier = &track.received[..track.received.partition_point(|it| it.step < step)];
+    let (at, sending) = earlier.iter().rev().take(FIRST_MESSAGES).find_map(|it| it.other())?;
+    let later = track.sent[track.sent.partition_point(|it| it.step < step)..].iter();
+    let (_, arrival) =
+        later.take(FIRST_MESSAGES).filter_map(|it| it.other()).find(|it| it.0 == at)?;
+    let peer = &tracks[at];
+    let [sent, arrived] =
+        [peer.sent[sending], peer.received[arrival]].map(|it| peer.steps[it.step].local);
+    (arrived.saturating_sub(sent) < length / 2).then_some(length)
+}
+
+/// The local time of a step, without the jumps before it.
+fn local(track: &Track, step: usize) -> i128 {
+    let jumps = track.clock_jumps.iter().filter(|it| it.0 <= step).map(|it| i128::from(it.1));
+    i128::from(track.steps[step].local) - jumps.sum::<i128>()
 }
 
 fn first_offsets(tracks: &[Track]) -> Offsets {
@@ -42,7 +73,6 @@ fn first_offsets(tracks: &[Track]) -> Offsets {
 
 /// As early as its first arrivals permit, or else as late as its first sendings do.
 fn by_messages(tracks: &[Track], offsets: &[Option<i128>], track: &Track) -> Option<i128> {
-    let local = |track: &Track, step: usize| i128::from(track.steps[step].local);
     let earliest = track.received.iter().filter_map(|arrival| {
         let (sender, at) = arrival.other()?;
         Some(
@@ -93,7 +123,7 @@ fn advance(tracks: &mut [Track], mut offsets: Offsets) -> Offsets {
                 continue;
             }
             let arrives = tracks[at].received.get(arrival).filter(|it| it.step == step).copied();
-            let local = i128::from(tracks[at].steps[step].local);
+            let local = local(&tracks[at], step);
             if let Some(before) = (step == 0).then(|| predecessor(tracks, at)).flatten() {
                 let last = tracks[before].steps.len() - 1;
                 if next[before].0 > last {

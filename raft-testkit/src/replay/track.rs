@@ -4,14 +4,22 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
-use raft_core::recording::{Cause, Part};
-use raft_core::{LogIndex, NodeId, RoleCause, Term};
+use raft_core::ports::ConnectionFailure;
+use raft_core::recording::{Cause, Note, Part};
+use raft_core::{LogIndex, Membership, NodeId, RoleCause, Term, TransferFailure};
 
 use super::repeat::Ending;
+use super::service::Service;
 
 pub(super) const MILLISECOND: u64 = 1_000_000;
 
+/// A message that takes longer does not show that its link works.
+pub(super) const PROMPT_TIME: u64 = 250 * MILLISECOND;
+/// A host usually notes the failure of a connection within this time.
+pub(super) const NOTE_DELAY: u64 = 200 * MILLISECOND;
+const OUTAGE_TIME_MIN: u64 = 500 * MILLISECOND;
 /// A message that has not arrived counts as lost if the recording of its receiver goes on for this long.
 const LOSS_TIME: u64 = 250 * MILLISECOND;
 
@@ -31,6 +39,13 @@ pub(super) struct Track {
     pub(super) marks: Vec<(usize, Mark)>,
     pub(super) campaigns: Vec<Campaign>,
     pub(super) slow_writes: Vec<SlowWrite>,
+    pub(super) service: Service,
+    /// The steps before which its clock has jumped, and how far.
+    pub(super) clock_jumps: Vec<(usize, u64)>,
+    /// Each with the step from which it is in force.
+    pub(super) memberships: Vec<(usize, Arc<Membership>)>,
+    pub(super) first_term: Term,
+    pub(super) first_leader: Option<NodeId>,
     /// The term of the leader that it knew at its first step.
     pub(super) first_led_term: Option<Term>,
     /// Of every membership that it has had.
@@ -89,6 +104,12 @@ pub(super) enum Mark {
     Unreachable(NodeId),
     /// The host reports that it has not run since the previous step.
     Paused,
+    /// Its group has slept since the previous step.
+    Woken,
+    /// This follower does not respond.
+    Silent(NodeId),
+    TransferFailed(TransferFailure),
+    ApplyFailed,
 }
 
 /// From the first request for votes until the node has a leader again.
@@ -180,6 +201,85 @@ impl Track {
         let write =
             begun.next().filter(|it| it.ended.is_none_or(|step| self.time(step) >= time))?;
         Some((write.began, time - self.time(write.began)))
+    }
+
+    /// The last step up to a time, or else the first one.
+    pub(super) fn step_at(&self, time: u64) -> usize {
+        self.steps_before(time.saturating_add(1)).saturating_sub(1)
+    }
+
+    /// The shortest time without service that is an outage.
+    pub(super) fn outage_time(&self) -> u64 {
+        self.election_timeout.max(OUTAGE_TIME_MIN)
+    }
+
+    pub(super) fn membership_at(&self, time: u64) -> Option<&Membership> {
+        let count = self.memberships.partition_point(|it| self.time(it.0) <= time);
+        self.memberships.get(count.saturating_sub(1)).map(|it| &*it.1)
+    }
+
+    pub(super) fn leads_after(&self, step: usize) -> bool {
+        let last = self
+            .marks
+            .iter()
+            .rfind(|it| it.0 <= step && matches!(it.1, Mark::Elected(_) | Mark::SteppedDown(_)));
+        last.map_or(self.first_leader == Some(self.node), |it| matches!(it.1, Mark::Elected(_)))
+    }
+
+    pub(super) fn last_arrival(&self, peer: NodeId, before: u64) -> Option<u64> {
+        let earlier = &self.received[self.passed(&self.received, 0..before)];
+        earlier.iter().rfind(|it| it.peer == peer).map(|it| self.time(it.step))
+    }
+
+    pub(super) fn next_arrival(&self, peer: NodeId, since: u64) -> Option<u64> {
+        let later = &self.received[self.passed(&self.received, since..u64::MAX)];
+        later.iter().find(|it| it.peer == peer).map(|it| self.time(it.step))
+    }
+
+    /// The notes of its process up to its end, with their times. Some may be from before its first step.
+    pub(super) fn notes(&self) -> impl Iterator<Item = (u64, &Note)> {
+        let timed = self.part.notes.iter().map(|(local, note)| {
+            let step =
+                self.steps[self.steps.partition_point(|it| it.local <= local.0).saturating_sub(1)];
+            (step.time.saturating_add(local.0).saturating_sub(step.local), note)
+        });
+        timed
+            .filter(|it| self.reaches_label() || it.0 <= self.end())
+            .map(|it| (it.0.min(self.end()), it.1))
+    }
+
+    /// The time, the peer and the reason of each noted failure of a kind.
+    pub(super) fn connection_failures(
+        &self,
+        kind: ConnectionFailure,
+    ) -> impl Iterator<Item = (u64, NodeId, &str)> {
+        self.notes().filter_map(move |(time, note)| {
+            let Note::Connection { peer, failure, reason } = note else { return None };
+            (*failure == kind).then_some((time, *peer, reason.as_str()))
+        })
+    }
+
+    /// The last words of the transport about a peer within these times, in parentheses after a space.
+    pub(super) fn connection_report(&self, peer: NodeId, times: &Range<u64>) -> Option<String> {
+        let all = self.connection_failures(ConnectionFailure::Other);
+        all.filter(|it| it.1 == peer && times.contains(&it.0))
+            .last()
+            .map(|it| format!(" ({})", it.2))
+    }
+
+    /// Why the host has ended the node's leadership in a step, unless that was requested.
+    pub(super) fn gives_way(&self, step: usize) -> Option<&str> {
+        let mut notes = self.part.notes.iter().filter(|it| it.0.0 == self.steps[step].local);
+        notes.find_map(|it| if let Note::GivesWay(why) = &it.1 { Some(why.as_str()) } else { None })
+    }
+
+    /// Why its process has stopped, if that was a failure.
+    pub(super) fn failure(&self) -> &str {
+        if let Some((_, Note::Failed(why))) = self.part.notes.last() {
+            why
+        } else {
+            "its disk or its state machine failed"
+        }
     }
 
     /// The marks up to a time, the last one first.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use raft_core::recording::{CallKind, Part, fingerprint};
 use raft_core::{
@@ -10,6 +11,7 @@ use raft_core::{
 };
 
 use super::repeat::{Ending, Repeated, repeat};
+use super::service::Service;
 use super::track::{Campaign, MILLISECOND, Mark, Passage, PassageKind, SlowWrite, Step, Track};
 use super::words::nanos;
 use crate::check::Checker;
@@ -20,6 +22,7 @@ const UNUSUAL_REJECTIONS_MAX: usize = 2;
 
 struct Builder {
     track: Track,
+    service: Service,
     role: RoleKind,
     /// The last leader that the node knew, and its term.
     leader: Option<(NodeId, Term)>,
@@ -42,6 +45,11 @@ impl Track {
             marks: Vec::new(),
             campaigns: Vec::new(),
             slow_writes: Vec::new(),
+            service: Service::default(),
+            clock_jumps: Vec::new(),
+            memberships: Vec::new(),
+            first_term: Term(0),
+            first_leader: None,
             first_led_term: None,
             members: BTreeSet::new(),
             election_timeout: 0,
@@ -49,8 +57,15 @@ impl Track {
             rest: None,
         };
         let (role, writes, rejections) = (RoleKind::Follower, VecDeque::new(), BTreeMap::new());
-        let mut builder =
-            Builder { track, role, leader: None, writes, last_written: 0, rejections };
+        let mut builder = Builder {
+            track,
+            service: Service::default(),
+            role,
+            leader: None,
+            writes,
+            last_written: 0,
+            rejections,
+        };
         checker.on_recorded_start(part.identity.node);
         let mut checkpoints = 1;
         builder.track.ending = repeat(&part, |repeated| {
@@ -78,16 +93,23 @@ impl Builder {
         if step == 0 {
             (self.role, self.leader) = (node.role(), node.leader().map(|id| (id, node.term())));
             self.track.first_led_term = self.leader.map(|(_, term)| term);
+            (self.track.first_term, self.track.first_leader) = (node.term(), node.leader());
+            self.track.memberships.push((0, Arc::clone(node.membership())));
             self.track.members = node.status().membership.members().into_iter().collect();
         } else if let Some(CallKind::Resume) = call
             && !self.is_starting()
         {
             self.track.marks.push((step, Mark::Paused));
             is_steady = false;
+        } else if let Some(CallKind::Wake(_)) = call {
+            self.track.marks.push((step, Mark::Woken));
         }
+        self.service.add(&self.track, repeated);
         for effect in effects {
             is_steady &= self.on_effect(repeated, effect);
         }
+        // Not every way to a leader has an event.
+        self.leader = node.leader().map(|id| (id, node.term())).or(self.leader);
         if let Some(campaign) = self.track.campaigns.last_mut().filter(|it| it.end.is_none()) {
             let leader = node.leader_in_contact().filter(|_| campaign.step < step);
             campaign.end = leader.map(|leader| (step, leader, node.term()));
@@ -189,6 +211,13 @@ impl Builder {
             track.marks.push((step, Mark::Transfers { is_requested }));
         } else if let Event::MembershipInForce { membership, .. } = event {
             track.members.extend(membership.members());
+            track.memberships.push((step, Arc::new(membership.clone())));
+        } else if let Event::FollowerSilent { follower, .. } = *event {
+            track.marks.push((step, Mark::Silent(follower)));
+        } else if let Event::TransferFailed { failure, .. } = *event {
+            track.marks.push((step, Mark::TransferFailed(failure)));
+        } else if let Event::ApplyFailed { .. } = event {
+            track.marks.push((step, Mark::ApplyFailed));
         }
     }
 
@@ -211,7 +240,7 @@ impl Builder {
         if self.track.steps.is_empty() {
             self.track.steps.push(Step { local, time: 0, commit: LogIndex::ZERO, is_steady: true });
         }
-        self.track
+        Track { service: self.service, ..self.track }
     }
 }
 

@@ -10,7 +10,7 @@ use raft_testkit::replay::{IncidentKind, Replay};
 use super::recorded_nodes::Recorded;
 
 #[track_caller]
-fn assert_answer(replay: &Replay, parts: &[&str]) {
+pub(super) fn assert_answer(replay: &Replay, parts: &[&str]) {
     let answer = &replay.main_incident().expect("an incident").answer;
     assert!(parts.iter().all(|part| answer.contains(part)), "{answer}");
 }

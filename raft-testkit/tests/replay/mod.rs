@@ -2,6 +2,7 @@
 
 mod answers;
 mod continued;
+mod outages;
 mod recorded_nodes;
 mod releases;
 mod traces;

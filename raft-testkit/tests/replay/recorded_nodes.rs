@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use raft_core::recording::{Cause, Label};
+use raft_core::recording::{Cause, Label, Note};
 use raft_core::{
     ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex, Membership, Node,
     NodeId, Proposal, Recovered, RequestId, RoleKind, Settings, Timestamp,
@@ -88,6 +88,11 @@ impl Recorded {
 
     pub(super) fn give(&mut self, node: u64, input: Input) {
         self.at(node).inbox.push_back(input);
+    }
+
+    pub(super) fn note(&mut self, node: u64, note: Note) {
+        let machine = self.at(node);
+        machine.core.note(machine.clock, note);
     }
 
     /// Lets a node run again, and tells it of its pause.

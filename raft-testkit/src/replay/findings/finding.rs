@@ -1,0 +1,129 @@
+//! One fault or action, and the time that it lasted.
+
+use std::ops::Range;
+
+use raft_core::NodeId;
+
+use super::{absences, links, members, nodes};
+use crate::replay::incident::Urgency;
+use crate::replay::track::{Place, Track};
+use crate::replay::words::sentence;
+
+/// An answer adds so many findings: those that share the most time with its incident.
+const NAMED_MAX: usize = 6;
+
+#[derive(Debug)]
+pub(in crate::replay) struct Finding {
+    pub(in crate::replay) topic: Topic,
+    pub(in crate::replay) node: NodeId,
+    /// Ends at `u64::MAX` if its end is not recorded.
+    pub(in crate::replay) times: Range<u64>,
+    /// The start of its clause. It has no measurements, so a fault that recurs has the same title.
+    pub(in crate::replay) title: String,
+    /// The rest of its clause.
+    details: String,
+    pub(in crate::replay) evidence: Place,
+    pub(in crate::replay) urgency: Urgency,
+}
+
+/// What a finding is about. An id is the node at the other end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::replay) enum Topic {
+    /// The node had no process.
+    Absence,
+    Pause,
+    Disk,
+    Refusal(NodeId),
+    FailedLink(NodeId),
+    PoorLink(NodeId),
+    /// The node was silent for an unknown reason.
+    Unknown,
+    Other,
+}
+
+/// All findings, by their starts. A link is blamed only for what the nodes at its ends do not explain.
+pub(in crate::replay) fn find(tracks: &[Track]) -> Vec<Finding> {
+    let mut findings = absences::find(tracks);
+    for (at, track) in tracks.iter().enumerate() {
+        findings.extend(nodes::find(track, at).into_iter().chain(members::find(track, at)));
+    }
+    links::add_refusals(tracks, &mut findings);
+    findings.extend(links::find(tracks, &findings));
+    findings.extend(absences::unexplained(tracks, &findings));
+    findings.sort_by_key(|it| it.times.start);
+    findings
+}
+
+/// The sentences about these times that an answer lacks, each after a space.
+pub(in crate::replay) fn sentences(
+    findings: &[Finding],
+    times: &Range<u64>,
+    answer: &str,
+) -> String {
+    let mut found: Vec<_> = findings.iter().filter(|it| it.overlaps(times)).collect();
+    let shared =
+        |it: &Finding| it.times.end.min(times.end).saturating_sub(it.times.start.max(times.start));
+    found.sort_by_key(|it| std::cmp::Reverse(shared(it)));
+    let (answer, mut named) = (answer.to_lowercase(), Vec::<&Finding>::new());
+    for finding in found {
+        let is_told = answer.contains(&finding.title)
+            || named.iter().any(|it| it.title == finding.title)
+            // The explanation of a silence has its own words for these.
+            || matches!(finding.topic, Topic::FailedLink(_)) && answer.contains(": the link")
+            || finding.topic == Topic::Unknown && answer.contains(&format!("node {} is missing", finding.node));
+        if !is_told && named.len() < NAMED_MAX {
+            named.push(finding);
+        }
+    }
+    named.sort_by_key(|it| it.times.start);
+    named.iter().map(|it| format!(" {}", sentence(&it.clause()))).collect()
+}
+
+impl Finding {
+    pub(super) const fn new(
+        topic: Topic,
+        node: NodeId,
+        times: Range<u64>,
+        evidence: Place,
+        title: String,
+    ) -> Self {
+        Self {
+            topic,
+            node,
+            times,
+            title,
+            details: String::new(),
+            evidence,
+            urgency: Urgency::Usual,
+        }
+    }
+
+    pub(super) fn with(self, details: String) -> Self {
+        Self { details, ..self }
+    }
+
+    pub(super) fn intended(self) -> Self {
+        Self { urgency: Urgency::Intended, ..self }
+    }
+
+    pub(in crate::replay) fn clause(&self) -> String {
+        format!("{}{}", self.title, self.details)
+    }
+
+    pub(in crate::replay) const fn overlaps(&self, times: &Range<u64>) -> bool {
+        self.times.start <= times.end && times.start <= self.times.end
+    }
+
+    pub(in crate::replay) fn is(&self, topic: Topic, node: NodeId) -> bool {
+        (self.topic, self.node) == (topic, node)
+    }
+
+    pub(in crate::replay) fn is_between(
+        &self,
+        topic: fn(NodeId) -> Topic,
+        one: NodeId,
+        other: NodeId,
+    ) -> bool {
+        self.is(topic(one), other) || self.is(topic(other), one)
+    }
+}

@@ -1,0 +1,9 @@
+//! The faults and the actions of operators that a recording proves, whatever their effect was.
+
+mod absences;
+mod finding;
+mod links;
+mod members;
+mod nodes;
+
+pub(super) use finding::{Finding, Topic, find, sentences};

@@ -1,0 +1,68 @@
+//! Periods without service are incidents, and the notes of the hosts name their causes.
+
+use std::time::Duration;
+
+use raft_core::NodeId;
+use raft_core::ports::ConnectionFailure;
+use raft_core::recording::Note;
+use raft_testkit::replay::{IncidentKind, Replay};
+
+use super::answers::assert_answer;
+use super::recorded_nodes::Recorded;
+
+fn failed(peer: u64, failure: ConnectionFailure) -> Note {
+    Note::Connection { peer: NodeId(peer), failure, reason: "the reason".to_owned() }
+}
+
+/// The last files of the followers are from long before their end.
+#[test]
+fn lost_quorum_is_an_outage_whose_cause_is_named_only_with_evidence() {
+    for (failure, who, why) in [
+        (ConnectionFailure::PortClosed, "The cluster", "Node 3 ended abruptly"),
+        (ConnectionFailure::Stopped, "The cluster", "Node 3 stopped"),
+        (ConnectionFailure::Other, "The recorded nodes", "the cause is unknown"),
+    ] {
+        let mut nodes = Recorded::new();
+        let early = nodes.files(&[2, 3]);
+        nodes.has_load = false;
+        nodes.run(5000);
+        for peer in [2, 3] {
+            nodes.at(peer).is_running = false;
+            nodes.note(1, failed(peer, failure));
+        }
+        nodes.run(30_000);
+        let replay = Replay::of([early, nodes.files(&[1])].concat()).unwrap();
+        assert_answer(
+            &replay,
+            &[who, "served no writes for at least", why, "without contact to a quorum"],
+        );
+        assert_eq!(replay.moment(Duration::from_secs(20)).unwrap().kind, IncidentKind::Outage);
+    }
+}
+
+#[test]
+fn outage_needs_no_election() {
+    let mut nodes = Recorded::new();
+    for is_stalled in [true, false] {
+        [2, 3].into_iter().for_each(|node| nodes.at(node).is_disk_stalled = is_stalled);
+        nodes.run(3000);
+    }
+    let replay = nodes.replay(&[1, 2, 3]);
+    assert!(replay.election(2).is_err());
+    assert_answer(&replay, &["The cluster served no writes for 3.0 s", "2's disk", "3's disk"]);
+}
+
+#[test]
+fn refused_connection_is_named_with_its_reason_and_its_link_is_not_blamed() {
+    let mut nodes = Recorded::new();
+    nodes.cut.extend([(1, 2), (1, 3), (2, 1), (3, 1)]);
+    for _ in 0..60 {
+        nodes.run(100);
+        [2, 3].into_iter().for_each(|node| nodes.note(node, failed(1, ConnectionFailure::Refused)));
+        nodes.run(400);
+    }
+    let replay = nodes.replay(&[1, 2, 3]);
+    assert_answer(&replay, &["leader of term 2", "to node 1 was refused (the reason)"]);
+    let all = format!("{:?}", replay.incidents());
+    assert!(!all.contains("link"), "{all}");
+}
