@@ -71,6 +71,12 @@ fn runs_have_every_kind_of_fault_and_repeat_exactly() {
     assert_eq!(sums().run(), it);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn hash_map_in_an_answer_is_no_difference_between_processes() {
+    sums().check_clock();
+}
+
 #[test]
 fn retries_pass_if_the_machine_ignores_them() {
     let retries = Arc::new(AtomicU64::new(0));

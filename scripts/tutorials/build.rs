@@ -11,7 +11,7 @@ fn main() -> io::Result<()> {
     let upgraded = blocks(&service, "```diff\n").split("@@\n").fold(file("main"), with_hunk);
     let tests = blocks(&source("docs/testing/services.md")?, "<!-- src/tests.rs -->\n```rust");
     let files = [
-        ("planted.rs", planted(&file("v1"), &tests)?),
+        ("planted.rs", planted(&file("v1"), &file("v2"), &tests)?),
         ("tests.rs", tests),
         ("v1.rs", file("v1")),
         ("v2.rs", file("v2")),
@@ -37,19 +37,21 @@ fn source(path: &str) -> io::Result<String> {
 }
 
 /// A module for each bug, with the changed program and the description of its test.
-fn planted(queue: &str, queue_tests: &str) -> io::Result<String> {
+fn planted(queue: &str, upgrade: &str, queue_tests: &str) -> io::Result<String> {
     let example = |file| source(&format!("raft-server/sqlite-example/{file}.rs"));
     let database = example("src/database")?.replace("crate::sql", "super::super::sql");
     let database_tests = example("tests/service")?.replace("sqlite_example::", "super::v1::");
     let mut modules = format!("mod sql {{ {} }}", example("src/sql")?);
     for bug in source("scripts/tutorials/tests/planted/bugs.diff")?.split("=== ").skip(1) {
         let (head, hunks) = bug.split_once('\n').expect("a bug has a name and hunks");
-        let (name, code, tests) = match head.strip_prefix("sqlite ") {
-            Some(name) => (name, &*database, &*database_tests),
-            None => (head.trim_start_matches("queue "), queue, queue_tests),
+        let (name, code, tests) = match head.split_once(' ') {
+            Some(("queue", name)) => (name, queue, queue_tests),
+            Some(("upgrade", name)) => (name, upgrade, ""),
+            Some(("sqlite", name)) => (name, &*database, &*database_tests),
+            _ => panic!("`{head}` names no program"),
         };
         let code = hunks.split("@@\n").fold(code.to_owned(), with_hunk);
-        let (test, _) = tests.split_once("#[test]").expect("the description comes first");
+        let (test, _) = tests.split_once("#[test]").unwrap_or_default();
         modules +=
             &format!("pub mod {name} {{ pub mod v1 {{ {code} }} pub mod test {{ {test} }} }}");
     }

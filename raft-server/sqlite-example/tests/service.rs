@@ -22,3 +22,11 @@ pub(crate) fn database() -> ServiceTest<OnDisk<Database>> {
 fn database_survives_faults() {
     assert!(database().queries_beside(Database::query).seeds(0..10).run().snapshots > 0);
 }
+
+#[test]
+fn database_survives_power_failures_and_reads_no_clock() {
+    if let Err(error) = raft_storage::conformance::system_calls::Strace::probe() {
+        return tidy::skip(&error.to_string());
+    }
+    database().check_clock().check_syncs();
+}

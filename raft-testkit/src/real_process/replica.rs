@@ -72,14 +72,18 @@ impl Requests {
     ) -> Option<Difference> {
         let [first, second] = both;
         if let (Some(first), Some(second)) = (&first.output, &second.output)
-            && first != second
+            && !subject.are_equal(Part::Output, first, second)
         {
             let values = [first, second].map(|output| subject.show(Part::Output, output));
             return Some(Difference::new("the output".to_owned(), values));
         }
         for (number, query) in self.queries.iter().enumerate() {
             let answers = both.map(|observation| observation.answers[number].as_ref());
-            if answers[0].ok() != answers[1].ok() {
+            let differs = match answers {
+                [Ok(first), Ok(second)] => !subject.are_equal(Part::Answer, first, second),
+                [first, second] => first.is_ok() || second.is_ok(),
+            };
+            if differs {
                 let values = answers.map(|answer| match answer {
                     Ok(answer) => subject.show(Part::Answer, answer),
                     Err(error) => format!("the error \"{error}\""),

@@ -19,6 +19,11 @@ pub trait Subject {
     /// A few queries. Their answers and the digest stand for the state.
     fn queries(&self) -> Vec<Bytes>;
 
+    /// Whether two outputs or answers are the same value. The default compares the bytes.
+    fn are_equal(&self, _part: Part, one: &[u8], other: &[u8]) -> bool {
+        one == other
+    }
+
     /// The text of a value in a report. The default escapes the bytes.
     fn show(&self, _part: Part, bytes: &[u8]) -> String {
         format!("\"{}\"", bytes.escape_ascii())

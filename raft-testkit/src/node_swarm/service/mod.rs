@@ -18,6 +18,7 @@ mod ledger;
 mod linearizability;
 mod panics;
 mod plan;
+mod processes;
 mod proposals;
 mod release;
 mod replica;

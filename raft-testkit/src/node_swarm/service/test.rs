@@ -15,6 +15,7 @@ use super::endpoints::Endpoints;
 use super::generator::{Closure, Generator};
 use super::invariants::{self, Answer, Command, Output, Query, State};
 use super::plan::Plan;
+use super::processes::InProcesses;
 use super::release::Open;
 use super::report::ServiceFailure;
 use super::runner;
@@ -22,6 +23,7 @@ use super::standalone::Model;
 use super::subject::{Client, Subject, Task};
 use super::types::{Request, Testable, Types, decoded, encoded};
 use crate::node_swarm::statistics::NodeStatistics;
+use crate::real_process;
 
 const SEEDS: &str = "RAFT_SERVICE_SEEDS";
 
@@ -219,6 +221,34 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
             )
         });
         runner::search(&self.subject, seeds.as_ref().unwrap_or(&self.seeds))
+    }
+
+    /// Executes generated commands in processes with other clocks and random numbers ([`real_process::check_clock`]). Call it
+    /// before [`run`](Self::run): each process runs the test up to this call.
+    ///
+    /// # Panics
+    /// With a report, if their results differ or the check cannot be made.
+    #[track_caller]
+    pub fn check_clock(&self) -> &Self {
+        passed(real_process::check_clock(&InProcesses {
+            open: &self.open,
+            subject: &self.subject,
+        }));
+        self
+    }
+
+    /// Opens a state machine on what a power failure after each of its system calls can leave
+    /// ([`real_process::check_syncs`]). Call it before [`run`](Self::run), too.
+    ///
+    /// # Panics
+    /// With a report, if data is lost or the check cannot be made.
+    #[track_caller]
+    pub fn check_syncs(&self) -> &Self {
+        passed(real_process::check_syncs(&InProcesses {
+            open: &self.open,
+            subject: &self.subject,
+        }));
+        self
     }
 
     /// Runs the plan that a report has printed, with its seed and 19 others.

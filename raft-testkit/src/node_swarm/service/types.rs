@@ -146,7 +146,7 @@ impl Form {
             .ok_or_else(|| format!("this is no {}", self.name))
     }
 
-    fn text(&self, bytes: &[u8]) -> String {
+    pub(super) fn text(&self, bytes: &[u8]) -> String {
         (self.debug)(bytes).unwrap_or_else(|| format!("bytes that are no {}", self.name))
     }
 }

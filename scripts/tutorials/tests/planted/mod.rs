@@ -7,8 +7,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use raft_server::Consistency;
-use raft_server::typed::{InMemory, Versioned};
-use raft_testkit::service::{ServiceTest, Testable};
+use raft_server::typed::{InMemory, Upgrade, Versioned};
+use raft_storage::conformance::system_calls::Strace;
+use raft_testkit::service::{Request, ServiceTest, Testable};
 
 use self::bugs::*;
 use crate::service::tests::queue;
@@ -46,6 +47,29 @@ fn assert_found<M: Versioned<Requests: Testable>>(test: &ServiceTest<M>, words: 
 #[test]
 fn hash_order_is_found() {
     assert_found(&hash_order::test::queue(), "likely cause: nondeterminism");
+}
+
+#[test]
+fn wall_clock_is_found() {
+    let test = wall_clock::test::queue();
+    assert!(report_of(|| test.check_clock()).starts_with("the state machine reads the clock"));
+}
+
+#[test]
+fn wall_clock_in_a_migration_is_found() {
+    let open = |_: &_| Ok(Upgrade::<_, clock_in_migration::v1::Queue>::new(Queue::default()));
+    let test = ServiceTest::new(open, |_| Request::Command(Command::Take));
+    let report = report_of(|| test.check_clock());
+    assert!(report.contains("reads the clock") && report.contains("the upgrade"));
+}
+
+#[test]
+fn missing_sync_is_found() {
+    if let Err(error) = Strace::probe() {
+        return tidy::skip(&error.to_string());
+    }
+    let test = missing_sync::test::database();
+    assert!(report_of(|| test.check_syncs()).starts_with("missing sync: data.sqlite-wal"));
 }
 
 #[test]
