@@ -97,6 +97,49 @@ fn retries_pass_if_the_machine_ignores_them() {
 }
 
 #[test]
+fn client_may_choose_the_id_but_not_one_for_each_attempt() {
+    let test = |step| {
+        sums().propose_with(move |mut nodes, (id, number)| async move {
+            let mut id = id << 32;
+            loop {
+                match nodes.next().await.propose(&(id, number)).await {
+                    Ok(output) => return Ok(output),
+                    Err(_) => id += step,
+                }
+            }
+        })
+    };
+    test(0).run();
+    assert!(test(1).search().unwrap_err().cause.unwrap().starts_with("a retry was applied twice"));
+}
+
+#[test]
+fn failures_that_nobody_waits_for_are_reported() {
+    let plan = "seed 0 nodes 3\n6000 ms node 1 query null";
+    assert!(
+        panic_of(&sums().task(async |_| Err("tired".into())), plan).contains("has ended: tired")
+    );
+    let spawns =
+        sums().task(async |_| Ok(tokio::spawn(async { panic!("unseen") }).await.unwrap_or(())));
+    assert!(panic_of(&spawns, plan).contains("unseen"));
+    assert!(
+        panic_of(&sums().queries_beside(|_, ()| Err("closed".into())), plan)
+            .contains("query (): closed")
+    );
+}
+
+#[test]
+fn run_that_never_returns_is_reported() {
+    let test = sums().task(async |_| {
+        loop {
+            std::thread::park()
+        }
+    });
+    let failure = test.run_time_max(Duration::from_millis(200)).search().unwrap_err();
+    assert_eq!((failure.seed, &*failure.rule), (Some(0), "a run does not end"));
+}
+
+#[test]
 fn model_is_the_specification() {
     sums().model(Sums::<100>::default).run();
     let failure = sums().model(Sums::<90>::default).search().unwrap_err();

@@ -80,7 +80,8 @@ impl Children {
         let test = thread::current().name().filter(|&name| name != "main").map(str::to_owned);
         let test = test.ok_or_else(|| Finding::unchecked("call it on the thread of a #[test]"))?;
         // Syncs take no time in memory.
-        let temporary = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new())?;
+        let temporary = TempDir::new_in(env::var_os("TMPDIR").unwrap_or_else(|| "/dev/shm".into()))
+            .or_else(|_| TempDir::new())?;
         let directory = temporary.path().canonicalize()?;
         OUTCOMES.with_borrow(|outcomes| store(&directory.join(EARLIER), outcomes))?;
         Ok(Self { test, directory, _removed_when_dropped: temporary })

@@ -125,7 +125,36 @@ impl<'a> Recoveries<'a> {
             );
             return Err(Finding::unchecked(reason));
         }
-        Ok(Self { subject, requests, directory, expected })
+        let recoveries = Self { subject, requests, directory, expected };
+        recoveries.check_without_failures().map(|()| recoveries)
+    }
+
+    /// These mistakes would look like lost data.
+    fn check_without_failures(&self) -> Result<(), Finding> {
+        let Self { subject, requests, directory, .. } = *self;
+        let create = |name| Replica::create(subject, requests, &directory.join(name));
+        let mut follower = create("follower")?;
+        let last = requests.commands.len();
+        for count in [last.div_ceil(3), last.div_ceil(2), last] {
+            let mut leader = create("leader")?;
+            (1..=count)
+                .try_for_each(|number| leader.apply(number).and_then(|_| leader.flush(number)))?;
+            follower.restore(count, leader.capture()?)?;
+            let causes = [
+                "a query or a capture changes the state",
+                "snapshots lack a part of the state, or a restore keeps old state",
+            ];
+            for (replica, cause) in [&mut leader, &mut follower].into_iter().zip(causes) {
+                if let Some(Difference { what, values: [expected, found] }) =
+                    requests.difference(subject, [&self.expected[count], &replica.observe()?])
+                {
+                    return Err(Finding::new(format!(
+                        "{cause}\nWithout any failure, {what} differs:\n  expected: {expected}\n  found:    {found}"
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The kinds of failures come one after the other, so that the first kind that does harm names the cause.

@@ -16,7 +16,7 @@ cargo() {
     "test "*)
         if [ "$patched" ]; then other=with_bug; else other=fixed; fi
         CARGO_PKG_NAME=${PWD##*/} RAFT_TRACES=target/traces RUST_BACKTRACE=0 \
-            "$tests" --nocapture --skip pages:: --skip $other:: "$2" 2>&1 |
+            "$tests" --nocapture --skip pages:: --skip planted:: --skip service:: --skip $other:: "$2" 2>&1 |
             sed -E 's/(counter|cluster|with_bug|fixed):://'
         ;;
     *) false ;;

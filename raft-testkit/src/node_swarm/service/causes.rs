@@ -59,87 +59,48 @@ pub(super) fn of_difference(
     if (0..REPETITIONS).any(|_| matters(Change::Nothing, 0)) {
         return Some(NONDETERMINISM.to_owned());
     }
-    let last = |seen| {
-        let mut all = ledger.observations.iter().filter(|it| it.node == node && it.seen == seen);
-        all.rfind(|it| it.index <= index).map(|it| it.index)
-    };
-    let (has_restored, is_on_disk) = (last(Seen::Restored), subject.new.is_on_disk());
-    let restored = format!(
-        "node {node} differs since it was restored from a snapshot, at entry {}.",
-        has_restored.unwrap_or_default()
+    let of_node =
+        |seen| ledger.observations.iter().filter(move |it| it.node == node && it.seen == seen);
+    let restored = of_node(Seen::Restored).map(|it| it.index).rfind(|&it| it <= index);
+    let is_on_disk = subject.new.is_on_disk();
+    let mut changes = Vec::from_iter(subject.old.as_ref().map(|_| Change::OldProgram));
+    changes.extend([Change::Queries, Change::OneBatch, Change::Capture]);
+    if is_on_disk && of_node(Seen::Opened).count() > 1 {
+        changes.extend([Change::Restart, Change::StopBeforeCommit]);
+    }
+    changes.extend(
+        restored
+            .into_iter()
+            .flat_map(|at| [Change::Restore, Change::RestoreOverOld(at), Change::LateRead]),
     );
-    let restarted = format!("node {node} differs since it has restarted.");
-    let has_restarted = is_on_disk
-        && ledger
-            .observations
-            .iter()
-            .filter(|it| it.node == node && it.seen == Seen::Opened)
-            .count()
-            > 1;
-    let causes = [
-        (
-            Change::OldProgram,
-            subject.old.is_some(),
-            "the meaning of an old command or state has changed.",
-            "The new program must behave as the old one until the cluster switches: use `Upgrade` or `DiskMachine::upgrade`.",
-        ),
-        (
-            Change::Queries,
-            true,
-            "a query changes the state.",
-            "Only one replica gets a query: make it a command.",
-        ),
-        (
-            Change::OneBatch,
-            true,
-            "results depend on where batches end.",
-            "A command must see all earlier ones, also before `commit`.",
-        ),
-        (
-            Change::Capture,
-            true,
-            "taking a snapshot changes the state.",
-            "Each node takes its snapshots at other entries.",
-        ),
-        (
-            Change::Restart,
-            has_restarted,
-            &restarted,
-            "A part of the state is only in memory, or `applied` does not return the index of the data.",
-        ),
-        (
-            Change::StopBeforeCommit,
-            has_restarted,
-            &restarted,
-            "The applied index is stored apart from the data: write both atomically.",
-        ),
-        (
-            Change::Restore,
-            has_restored.is_some(),
-            &restored,
-            "Snapshots lack a part of the state, or `restore` does not load it.",
-        ),
-        (
-            Change::RestoreOverOld(has_restored.unwrap_or_default()),
-            has_restored.is_some(),
-            &restored,
-            "The restore keeps old state: it must replace everything.",
-        ),
-        (
-            Change::LateRead,
-            has_restored.is_some(),
-            &restored,
-            "Later commands change a captured state: fix its view in `capture`.",
-        ),
-    ];
-    let found = causes.into_iter().find(|&(change, is_possible, ..)| {
-        is_possible && positions.clone().any(|at| matters(change, at))
-    });
-    let found = found.map(|(_, _, cause, advice)| format!("{cause} {advice}"));
-    found.or_else(|| {
-        has_restored
-            .map(|at| format!("unknown. Node {node} was restored from a snapshot at entry {at}."))
-    })
+    // A change of the program includes a restart.
+    let is_only_restart =
+        |change, at| change == Change::OldProgram && is_on_disk && matters(Change::Restart, at);
+    let found = changes
+        .into_iter()
+        .find(|&it| positions.clone().any(|at| matters(it, at) && !is_only_restart(it, at)));
+    found.map(|change| change.as_cause(node))
+}
+
+impl Change {
+    fn as_cause(self, node: NodeId) -> String {
+        let restarted = |why| format!("node {node} differs since it has restarted. {why}");
+        let restored =
+            |why| format!("node {node} differs since it was restored from a snapshot. {why}");
+        match self {
+            Self::Nothing => NONDETERMINISM.into(),
+            Self::OldProgram => "the meaning of an old command or state has changed. The new program must behave as the old one \
+                until the cluster switches: use `Upgrade` or `DiskMachine::upgrade`.".into(),
+            Self::Queries => "a query changes the state. Only one replica gets a query: make it a command.".into(),
+            Self::OneBatch => "results depend on where batches end. A command must see all earlier ones.".into(),
+            Self::Capture => "taking a snapshot changes the state. Each node takes them at other entries.".into(),
+            Self::Restart => restarted("A part of the state is only in memory, or `applied` is not the index of the data."),
+            Self::StopBeforeCommit => restarted("The applied index is stored apart from the data: write both atomically."),
+            Self::Restore => restored("Snapshots lack a part of the state, or `restore` does not load it."),
+            Self::RestoreOverOld(_) => restored("The restore keeps old state: it must replace everything."),
+            Self::LateRead => restored("Later commands change a captured state: fix its view in `capture`."),
+        }
+    }
 }
 
 impl Experiments<'_> {
@@ -149,7 +110,9 @@ impl Experiments<'_> {
         let first = old.as_ref().filter(|_| change == Change::OldProgram).unwrap_or(new);
         let (mut machine, mut seen) = (Standalone::open(&**first)?, Vec::new());
         let (before, after) = self.log.split_at(at);
-        if change == Change::OldProgram && before.iter().any(|entry| entry.command.is_none()) {
+        if change == Change::OldProgram
+            && before.iter().any(|it| it.command.is_none() && !it.at.time.is_zero())
+        {
             return Err("the old program never runs after the switch".to_owned());
         }
         execute(&mut machine, before, true, &mut seen)?;
@@ -159,7 +122,7 @@ impl Experiments<'_> {
             seen.clear();
         }
         execute(&mut machine, &self.log[missing..], change != Change::OneBatch, &mut seen)?;
-        seen.extend(machine.digest()?.map(Seen::Digest));
+        seen.push(machine.digest()?.map_or(Seen::Opened, Seen::Digest));
         seen.extend(
             self.queries
                 .iter()
@@ -217,7 +180,10 @@ impl Experiments<'_> {
             (Seen::Result(request, one), Seen::Result(_, other)) => {
                 self.subject.types.result_of(request).agree(one, other)
             }
-            (one, other) => one == other,
+            (Seen::Digest(one), Seen::Digest(other)) => {
+                one.version != other.version || one == other
+            }
+            _ => true,
         })
     }
 }

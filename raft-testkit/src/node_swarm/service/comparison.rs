@@ -1,11 +1,9 @@
 //! Compares every replica with a reference: one state machine that executes the log without any fault.
 
-use std::collections::BinaryHeap;
-
 use bytes::Bytes;
 
 use super::finding::{Broken, Cause, Finding};
-use super::ledger::{Entry, Ledger, Moment, Observation, Seen};
+use super::ledger::{Call, Entry, Ledger, Moment, Observation, Seen};
 use super::panics::is_panic;
 use super::standalone::{Specification, Standalone};
 use super::subject::Subject;
@@ -19,11 +17,15 @@ struct Reference<'a> {
 }
 
 pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
-    check_variants(subject, ledger)?;
+    let old = subject.old.as_ref().map(|release| release.types());
+    old.iter().try_for_each(|old| check_encodings(old, &subject.types, ledger))?;
+    // Only nodes with the new program can answer a new query.
+    let is_too_new = |seen: &Seen| matches!((seen, &old), (Seen::Result(Request::Query(it), Err(_)), Some(old)) if (old.query.debug)(it).is_none());
     let failed = |call| move |error: String| Finding::of_machine(call, &error, Moment::NEVER);
     let open = || Standalone::open(&*subject.new).map_err(failed("opening it"));
     let mut reference = Reference { types: &subject.types, machine: open()?, output: Bytes::new() };
-    let mut observations: Vec<_> = ledger.observations.iter().collect();
+    let mut observations: Vec<_> =
+        ledger.observations.iter().filter(|it| !is_too_new(&it.seen)).collect();
     observations.sort_by_key(|it| it.index);
     // A result tells the reader more than a digest, so the comparison continues.
     let mut of_digests = Ok(());
@@ -41,9 +43,18 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     }
     of_digests?;
     log.try_for_each(|entry| reference.execute(entry))?;
+    // Before the switch, a new query is refused.
+    if old.is_none() || ledger.log.values().any(|it| it.command.is_none() && !it.at.time.is_zero())
+    {
+        reference.check_last_reads(ledger, subject.model.is_some())?;
+    }
     // A node whose captures fail continues without snapshots, and nothing else would notice.
     let state = reference.machine.capture().map_err(failed("taking a snapshot"))?;
-    open()?.restore(reference.machine.last(), state).map_err(failed("restoring a snapshot"))
+    let mut restored = open()?;
+    restored.restore(reference.machine.last(), state).map_err(failed("restoring a snapshot"))?;
+    let mut on_disk =
+        [reference.machine, restored].into_iter().filter(|_| subject.new.is_on_disk());
+    on_disk.try_for_each(|it| it.check_files_of_node()).map_err(failed("its directory"))
 }
 
 impl Reference<'_> {
@@ -52,6 +63,25 @@ impl Reference<'_> {
             Finding::of_machine(&entry.show(self.types), &error, entry.at)
                 .because("a command that fails stops every node. Return a rejection as an output.")
         })?;
+        Ok(())
+    }
+
+    /// A query that fails is no part of a history. But after the faults it must not fail if the specification answers it.
+    fn check_last_reads(&mut self, ledger: &Ledger, answers_all: bool) -> Result<(), Finding> {
+        let settled = ledger.log.values().next_back().map(|entry| entry.at).unwrap_or_default();
+        let is_last =
+            |call: &&Call| !call.is_planned && call.begun > settled && call.ended != Moment::NEVER;
+        for call in ledger.calls.iter().filter(is_last) {
+            if let (Request::Query(query), Err(error)) = (&call.request, &call.outcome)
+                && (answers_all || self.machine.answer(query).is_ok())
+            {
+                return Err(Finding::of_machine(
+                    &self.types.show(&call.request),
+                    error,
+                    call.ended,
+                ));
+            }
+        }
         Ok(())
     }
 
@@ -105,22 +135,25 @@ impl Reference<'_> {
     }
 }
 
-/// All replicas agree on a variant that has moved, but clients of the other release mean another command. JSON has
-/// the names, so it tells how the old program encodes the same command.
-fn check_variants(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
-    let (Some(old), new) = (subject.old.as_ref().map(|it| it.command()), subject.types.command)
-    else {
-        return Ok(());
-    };
-    // A hash map has another order in each encoding.
-    let sorted = |bytes: &[u8]| BinaryHeap::from(bytes.to_vec()).into_sorted_vec();
-    let commands = ledger.calls.iter().filter_map(|call| Some((call.command()?, call.begun)));
-    for (command, at) in commands {
-        if old.read(&new.write(command)).is_ok_and(|of_old| sorted(&of_old) != sorted(command)) {
+/// All replicas agree on a variant or a field that has moved, but clients of the other release mean something else.
+fn check_encodings(old: &Types, new: &Types, ledger: &Ledger) -> Result<(), Finding> {
+    for call in &ledger.calls {
+        let request = match &call.request {
+            Request::Command(it) => (old.command, new.command, it),
+            Request::Query(it) => (old.query, new.query, it),
+        };
+        let result = call
+            .outcome
+            .iter()
+            .map(|it| (old.result_of(&call.request), new.result_of(&call.request), it));
+        if let Some((old, new, bytes)) =
+            [request].into_iter().chain(result).find(|(old, new, it)| old.misreads(new, it))
+        {
             let observed =
-                format!("the old program reads {} as {}", new.show(command), old.show(command));
-            return Err(Finding::new(Broken::Encoding, observed, at).because(
-                "the meaning of an old command has changed, because its variant has moved or has other fields. Only add variants, at the end of an enum.",
+                format!("the old program reads {} as {}", new.show(bytes), old.show(bytes));
+            return Err(Finding::new(Broken::Encoding, observed, call.begun).because(
+                "the meaning of an old value has changed, because its variant has moved or has other fields. \
+                 Only add variants, at the end of an enum.",
             ));
         }
     }

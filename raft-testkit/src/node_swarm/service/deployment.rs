@@ -122,16 +122,20 @@ impl Program for Deployment {
             let caller =
                 Caller::Task { node: node.clone(), machine: Arc::clone(machine), is_for_leader };
             let (endpoint, ledger) = (self.endpoint(node.clone()), self.ledger.clone());
+            let shared = Arc::clone(&self.shared);
             let mut is_prepared = self.is_prepared.subscribe();
             machine.spawn(Box::pin(async move {
                 let work = async {
                     drop(is_prepared.wait_for(|it| *it).await);
-                    caller.run(ledger.clone(), (task.start)(endpoint)).await
+                    let ended = caller.run(ledger, (task.start)(endpoint)).await;
+// Requests also fail while the node stops. In short sleeps, so that a pause of the process does not count.
+for _ in 0..50 { tokio::time::sleep(Duration::from_millis(100)).await; }
+ended.map_err(|error| format!("a task of node {} has ended: {error}", node.identity().node))
                 };
                 tokio::select! {
                     biased;
                     _ = node.stopped() => {}
-                    Err(error) = work => ledger.lock().note(format!("a task of node {} ends: {error}", node.identity().node)),
+                    Err(observed) = work => shared.violate("tasks do not fail while their node runs", &observed),
                 }
             }));
         }

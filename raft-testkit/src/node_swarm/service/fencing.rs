@@ -3,13 +3,19 @@
 use std::collections::HashMap;
 
 use super::finding::{Broken, Finding};
+use super::history::spend;
 use super::ledger::{Ledger, Proposer};
-use super::types::Types;
+use super::subject::Subject;
 
 /// Equal commands cannot be told apart. So each proposal permits one entry: that of a leader's task in its term, and any
 /// other one in every term.
-pub(super) fn check(types: &Types, ledger: &Ledger) -> Result<(), Finding> {
-    let of_calls = ledger.calls.iter().filter_map(|call| Some((call.command()?, None)));
+pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
+    let types = &subject.types;
+    let of_calls = ledger
+        .calls
+        .iter()
+        .filter(|call| subject.propose.is_none() || !call.is_planned)
+        .filter_map(|call| Some((call.command()?, None)));
     let proposed = ledger.proposals.iter().filter_map(|it| match it.by {
         Proposer::LeaderTask(_, term) => term.map(|_| (&it.command, term)),
         Proposer::Client(_) | Proposer::Task(_) => Some((&it.command, None)),
@@ -18,9 +24,7 @@ pub(super) fn check(types: &Types, ledger: &Ledger) -> Result<(), Finding> {
     of_calls.chain(proposed).for_each(|key| *permitted.entry(key).or_default() += 1);
     for entry in ledger.log.values() {
         let (Some(command), term) = (&entry.command, entry.id.term) else { continue };
-        let mut take =
-            |term| permitted.get_mut(&(command, term)).filter(|it| **it > 0).map(|it| *it -= 1);
-        if take(Some(term)).or_else(|| take(None)).is_some() {
+        if spend(&mut permitted, (command, Some(term))) || spend(&mut permitted, (command, None)) {
             continue;
         }
         let earlier =

@@ -30,6 +30,7 @@ pub(super) enum Broken {
     /// A rule of all random runs.
     Run(Box<str>),
     Coverage,
+    Hung,
 }
 
 #[derive(Debug)]
@@ -67,6 +68,7 @@ impl fmt::Display for Broken {
             Self::Fencing => "a leader's task has an effect after its leadership",
             Self::Invariant(name) => return write!(f, "the invariant \"{name}\" does not hold"),
             Self::Run(rule) => return write!(f, "the rule \"{rule}\" is violated"),
+            Self::Hung => "a run does not end",
             Self::Coverage => "a part of the test checks nothing",
         })
     }

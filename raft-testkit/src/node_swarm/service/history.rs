@@ -1,6 +1,7 @@
 //! Assigns the entries of the log to the calls and the tasks that have caused them.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 
 use bytes::Bytes;
 
@@ -33,9 +34,13 @@ impl<'a> History<'a> {
         for (number, call) in ledger.calls.iter().enumerate() {
             call.command().into_iter().for_each(|it| senders.entry(it).or_default().push(number));
         }
+        let mut of_clients = HashMap::new();
         for proposal in &ledger.proposals {
             match proposal.by {
-                Proposer::Client(call) => senders.entry(&proposal.command).or_default().push(call),
+                Proposer::Client(call) => {
+                    senders.entry(&proposal.command).or_default().push(call);
+                    *of_clients.entry(&proposal.command).or_default() += 1;
+                }
                 Proposer::Task(_) | Proposer::LeaderTask(..) => {
                     *of_tasks.entry(&proposal.command).or_default() += 1
                 }
@@ -45,6 +50,7 @@ impl<'a> History<'a> {
         let mut origin = |entry: &'a Entry| {
             let Some(command) = &entry.command else { return Origin::Cluster };
             let senders = senders.get(command).map_or(&[][..], Vec::as_slice);
+            let is_of_client = spend(&mut of_clients, command);
             let fitting = senders
                 .iter()
                 .filter(|&&it| !is_assigned[it] && fits(&subject.types, &ledger.calls[it], entry));
@@ -52,11 +58,9 @@ impl<'a> History<'a> {
                 is_assigned[call] = true;
                 return Origin::Call(call);
             }
-            let is_proposed =
-                of_tasks.get_mut(command).filter(|it| **it > 0).map(|it| *it -= 1).is_some();
+            let is_proposed = spend(&mut of_tasks, command);
             // A task may have spawned the one that proposes.
-            let is_spawned =
-                !subject.tasks.is_empty() && (senders.is_empty() || subject.propose.is_none());
+            let is_spawned = !subject.tasks.is_empty() && !is_of_client;
             if is_proposed || is_spawned { Origin::Cluster } else { Origin::Surplus }
         };
         Self { ledger, entries: ledger.log.values().map(|entry| (entry, origin(entry))).collect() }
@@ -86,11 +90,26 @@ impl<'a> History<'a> {
                 |(number, call)| match call.request {
                     Request::Command(_) => self
                         .entry_of(number)
-                        .is_some_and(|it| it.command.as_ref() == call.command()),
+                        .is_some_and(|it| it.command.as_ref() == meant(types, call, it)),
                     Request::Query(_) => is_fresh(call),
                 },
             )
     }
+}
+
+/// The command of a call. A client may complete it, as with an id or the time: then it is that of its entry.
+pub(super) fn meant<'a>(types: &Types, call: &'a Call, entry: &'a Entry) -> Option<&'a Bytes> {
+    let (given, sent) = (call.command()?, entry.command.as_ref()?);
+    Some(if given == sent || types.command.variant(given) == types.command.variant(sent) {
+        sent
+    } else {
+        given
+    })
+}
+
+/// Lowers a count, unless it is zero.
+pub(super) fn spend<K: Hash + Eq>(counts: &mut HashMap<K, usize>, key: K) -> bool {
+    counts.get_mut(&key).filter(|it| **it > 0).map(|it| *it -= 1).is_some()
 }
 
 /// A call that has failed may take effect at any later time.

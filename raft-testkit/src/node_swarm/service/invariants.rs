@@ -24,6 +24,8 @@ pub struct State<M: Versioned> {
     types: Types,
     /// The last query of the invariant, with its answer.
     asked: Option<[bytes::Bytes; 2]>,
+    /// Whether a query has failed that a later version may answer.
+    is_too_early: bool,
 }
 
 impl<M: Versioned> State<M> {
@@ -40,18 +42,21 @@ impl<M: Versioned> State<M> {
     /// Answers a query. A report shows the last answer.
     ///
     /// # Panics
-    /// If the query fails. The invariant then counts as violated.
+    /// If the query fails. The invariant then counts as violated, or is skipped if an upgrade is still to come.
     #[track_caller]
     pub fn answer(&mut self, query: &Query<M>) -> Answer<M> {
         let query = encoded(query);
         match self.machine.query(&query) {
             Ok(answer) => decoded(&self.asked.insert([query, answer])[1]),
-            Err(error) => panic!("the query {} fails: {error}", self.types.query.show(&query)),
+            Err(error) => {
+                self.is_too_early = self.machine.version() < M::VERSION_MAX;
+                panic!("the query {} fails: {error}", self.types.query.show(&query))
+            }
         }
     }
 
     fn execute(&mut self, entry: &Entry) -> Result<(), BoxError> {
-        self.asked = None;
+        (self.asked, self.is_too_early) = (None, false);
         match &entry.command {
             Some(command) => {
                 let output = self.machine.apply(entry.id, command)?;
@@ -65,7 +70,8 @@ impl<M: Versioned> State<M> {
 
 /// One machine stands for all replicas: they are compared before. The commands of the setup need not keep an invariant.
 pub(super) fn check<M: Versioned>(
-    (name, holds): (&str, &dyn Fn(&mut State<M>) -> bool),
+    name: &str,
+    holds: impl Fn(&mut State<M>) -> bool,
     open: &Open<M>,
     types: Types,
     ledger: &Ledger,
@@ -75,7 +81,8 @@ pub(super) fn check<M: Versioned>(
         caught(|| open(directory.path()).and_then(|mut it| Ok(it.applied().map(|_| it)?)));
     let machine =
         machine.map_err(|error| Finding::of_machine("opening it", &error, Moment::NEVER))?;
-    let mut state = State { machine, executed: Vec::new(), types, asked: None };
+    let mut state =
+        State { machine, executed: Vec::new(), types, asked: None, is_too_early: false };
     let setup = ledger.calls.iter().filter(|call| !call.is_planned && call.command().is_some());
     let prepared = setup.map(|call| call.ended).max().unwrap_or_default();
     for entry in ledger.log.values() {
@@ -83,6 +90,7 @@ pub(super) fn check<M: Versioned>(
             state.execute(entry).map(|()| entry.at < prepared || holds(&mut state))
         }) {
             Ok(true) => continue,
+            Err(_) if state.is_too_early => continue,
             Ok(false) => state.asked.map_or_else(String::new, |[query, answer]| {
                 format!("\nquery {} -> {}", types.query.show(&query), types.answer.show(&answer))
             }),

@@ -3,12 +3,12 @@
 use raft_core::LogId;
 
 use super::finding::{Broken, Finding};
-use super::history::{History, Origin, deadline};
-use super::ledger::{Call, Entry, Ledger};
+use super::history::{History, Origin, deadline, meant};
+use super::ledger::{Call, Entry, Ledger, Proposer};
 use super::search::{Operation, Unexplained, linearize};
 use super::standalone::{Specification, Standalone};
 use super::subject::Subject;
-use super::types::Request;
+use super::types::{Request, Types};
 
 pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     let (history, types) = (History::of(subject, ledger), &subject.types);
@@ -16,7 +16,7 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     if subject.model.is_none() && history.is_explained_by_log(types) {
         return Ok(());
     }
-    let operations = operations(&history);
+    let operations = operations(types, &history);
     let Err(Unexplained { is_proven, operation, expected }) = linearize(subject, &operations)
     else {
         return Ok(());
@@ -49,7 +49,7 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
 }
 
 /// Those with an entry in the order of the log, and then the other calls.
-fn operations(history: &History<'_>) -> Vec<Operation> {
+fn operations(types: &Types, history: &History<'_>) -> Vec<Operation> {
     let calls = &history.ledger.calls;
     let of_call = |call: &Call, id| Operation {
         request: Some(call.request.clone()),
@@ -58,20 +58,22 @@ fn operations(history: &History<'_>) -> Vec<Operation> {
         ended: deadline(call),
         result: call.outcome.clone().ok(),
     };
-    let logged =
-        history.entries.iter().filter_map(|&(Entry { id, command, output, at }, origin)| {
-            match origin {
-                Origin::Call(call) => Some(of_call(&calls[call], *id)),
-                Origin::Cluster => Some(Operation {
-                    request: command.clone().map(Request::Command),
-                    id: *id,
-                    begun: *at,
-                    ended: *at,
-                    result: output.clone(),
-                }),
-                Origin::Surplus => None,
-            }
-        });
+    let logged = history.entries.iter().filter_map(
+        |&(entry @ Entry { id, command, output, at }, origin)| match origin {
+            Origin::Call(call) => Some(Operation {
+                request: meant(types, &calls[call], entry).cloned().map(Request::Command),
+                ..of_call(&calls[call], *id)
+            }),
+            Origin::Cluster => Some(Operation {
+                request: command.clone().map(Request::Command),
+                id: *id,
+                begun: *at,
+                ended: *at,
+                result: output.clone(),
+            }),
+            Origin::Surplus => None,
+        },
+    );
     // A call that has failed without an entry had no effect, unless an entry is left over.
     let has_surplus = history.entries.iter().any(|(_, origin)| *origin == Origin::Surplus);
     let counts = |call: &Call| call.outcome.is_ok() || (has_surplus && call.command().is_some());
@@ -92,9 +94,10 @@ fn cause(subject: &Subject, history: &History<'_>, unexplained: &Operation) -> O
         .iter()
         .filter(|(it, origin)| *origin == Origin::Surplus && it.at < unexplained.ended);
     let repeated = surplus.map(|(entry, _)| entry).find_map(|entry| {
-        let executions = ledger.log.values().filter(|it| it.command == entry.command).count();
-        let calls = ledger.calls.iter().filter(|it| it.command() == entry.command.as_ref()).count();
-        (executions > calls.max(1)).then(|| format!(
+        let attempts = |by| ledger.proposals.iter().filter(|it| it.by == by).count();
+        let is_retried = |by| matches!(by, Proposer::Client(call) if attempts(by) > 1 && history.entry_of(call).is_some());
+        let mut senders = ledger.proposals.iter().filter(|it| Some(&it.command) == entry.command.as_ref());
+        senders.any(|it| is_retried(it.by)).then(|| format!(
             "a retry was applied twice: {}, at entry {}. After an unknown outcome, repeat a command only in a session.",
             entry.show(types), entry.id.index
         ))

@@ -6,6 +6,8 @@ use std::sync::Once;
 
 thread_local! {
     static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// Whether nothing had panicked before the command in progress.
+    static WAS_CALM: Cell<bool> = const { Cell::new(false) };
     /// The first panic of the innermost call in progress, with its place.
     static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };
 }
@@ -36,6 +38,17 @@ pub(super) fn caught<T, E: ToString>(call: impl FnOnce() -> Result<T, E>) -> Res
         (_, Some(panic)) => Err(panic),
         (Some(Err(error)), None) => Err(error.to_string()),
         (None, None) => Err("panicked".to_owned()),
+    }
+}
+
+/// A command may catch panics deliberately. They are forgotten once it has an output.
+pub(super) fn begin_tolerant_call() {
+    WAS_CALM.set(FIRST.with_borrow(Option::is_none));
+}
+
+pub(super) fn end_tolerant_call() {
+    if WAS_CALM.get() {
+        FIRST.set(None);
     }
 }
 

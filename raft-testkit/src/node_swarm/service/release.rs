@@ -1,15 +1,14 @@
 //! One release of the user's program: the function that opens its state machine.
 
-use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft_core::ports::{ApplyError, StateMachine, StorageFailure};
 use raft_core::{Identity, LogId};
-use raft_server_node::typed::{Managed, RequestTypes, Versioned};
+use raft_server_node::typed::{Managed, Versioned};
 use raft_server_node::{BoxError, Node, NodeBuilder};
 
-use super::types::Form;
+use super::types::Types;
 use crate::machine_disks::MachineDisks;
 use crate::simulation::{Host, Port};
 
@@ -19,7 +18,7 @@ pub(super) type Open<M> = Arc<dyn Fn(&Path) -> Result<M, BoxError> + Send + Sync
 pub(super) trait Release: Send + Sync {
     fn is_on_disk(&self) -> bool;
 
-    fn command(&self) -> Form;
+    fn types(&self) -> Types;
 
     fn open(&self, directory: &Path) -> Result<Box<dyn Upgradable>, BoxError>;
 
@@ -42,13 +41,13 @@ pub(super) struct Place<'a> {
     pub(super) upgrades_on_command: bool,
 }
 
-impl<M: Versioned<Requests: RequestTypes<Command: Debug>>> Release for Open<M> {
+impl<M: Versioned> Release for Open<M> {
     fn is_on_disk(&self) -> bool {
         M::IS_ON_DISK
     }
 
-    fn command(&self) -> Form {
-        Form::of::<<M::Requests as RequestTypes>::Command>()
+    fn types(&self) -> Types {
+        Types::in_json::<M::Requests>()
     }
 
     fn open(&self, directory: &Path) -> Result<Box<dyn Upgradable>, BoxError> {

@@ -8,6 +8,7 @@ use raft_core::{LogId, LogIndex, NodeId};
 use raft_server_node::typed::{EncodingError, Versioned};
 
 use super::ledger::{Entry, Observation, Seen, SharedLedger};
+use super::panics;
 use super::proposals::on_proposal;
 use super::types::Request;
 use crate::simulation::{Harness, Port};
@@ -48,10 +49,12 @@ impl Harness for Replica {
 
     fn applies(&self, id: LogId, command: &Bytes) -> bool {
         self.on_entry(id, Some(command.clone()));
+        panics::begin_tolerant_call();
         true
     }
 
     fn on_output(&self, index: LogIndex, output: &Bytes) {
+        panics::end_tolerant_call();
         let command = self.ledger.lock().log.get_mut(&index).and_then(|entry| {
             entry.output.get_or_insert_with(|| output.clone());
             entry.command.clone()

@@ -50,7 +50,7 @@ impl ServiceFailure {
                 .verdict
                 .is_err_and(|it| (&it.rule, it.at) == (&finding.rule, finding.at))
         };
-        let cause = if (0..REPETITIONS).all(|_| repeats()) {
+        let cause = if finding.rule == Broken::Hung || (0..REPETITIONS).all(|_| repeats()) {
             cause
         } else {
             let other =

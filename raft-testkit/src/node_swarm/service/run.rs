@@ -1,7 +1,8 @@
 //! Carries out one plan, and checks its ledger.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Duration;
 
 use raft_core::NodeId;
@@ -55,12 +56,34 @@ struct Run {
     is_switching: AtomicBool,
 }
 
+/// On a thread of its own, since the user's code may never return.
 pub(super) fn run(subject: &Subject, plan: &Plan) -> Ended {
-    let ledger = SharedLedger::default();
-    let (shared, panic) = watched(|| paused_runtime().block_on(simulate(subject, plan, &ledger)));
+    let (ledger, (is_running, ended)) = (SharedLedger::default(), mpsc::channel::<()>());
+    let parts = (subject.clone(), plan.clone(), ledger.clone());
+    let thread = thread::spawn(move || {
+        let _is_running = is_running;
+        run_and_check(&parts.0, &parts.1, &parts.2)
+    });
+    if ended.recv_timeout(subject.run_time_max) == Err(mpsc::RecvTimeoutError::Disconnected) {
+        return thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    }
+    let observed =
+        format!("it has taken {:?} of real time, which is `run_time_max`", subject.run_time_max);
+    let finding = Finding::new(Broken::Hung, observed, Moment::NEVER).because("a call of the state machine does not return, or a client or a task has a loop without a pause.");
+    Ended {
+        ledger: std::mem::take(&mut *ledger.lock()),
+        statistics: NodeStatistics::default(),
+        verdict: Err(finding),
+    }
+}
+
+fn run_and_check(subject: &Subject, plan: &Plan, ledger: &SharedLedger) -> Ended {
+    let (shared, panic) = watched(|| paused_runtime().block_on(simulate(subject, plan, ledger)));
     let shared =
         shared.unwrap_or_else(|| panic!("the simulation {}", panic.clone().unwrap_or_default()));
     let ledger = std::mem::take(&mut *ledger.lock());
+    // Tokio and the node catch some panics.
+    panic.iter().for_each(|panic| shared.violate(NOTHING_PANICS, panic));
     let violated = shared.violation().map(|violation| {
         let (rule, observed) = violation.split_once(": ").unwrap_or((&violation, ""));
         let observed = panic.filter(|_| rule == NOTHING_PANICS).unwrap_or_else(|| observed.into());
@@ -73,7 +96,7 @@ pub(super) fn run(subject: &Subject, plan: &Plan) -> Ended {
     // A cause comes before its consequences.
     let verdict = comparison::check(subject, &ledger)
         .and_then(|()| violated.map_or(Ok(()), Err))
-        .and_then(|()| fencing::check(&subject.types, &ledger))
+        .and_then(|()| fencing::check(subject, &ledger))
         .and_then(|()| linearizability::check(subject, &ledger))
         .and_then(|()| subject.invariants.iter().try_for_each(|check| check(&ledger)));
     Ended { ledger, statistics: shared.statistics(), verdict }
@@ -164,9 +187,7 @@ impl Run {
             }
             sleep(PAUSE).await;
         }
-        if subject.old.is_none() {
-            self.switch().await;
-        }
+        self.switch().await;
         for command in &subject.setup {
             self.clients.call(first, Request::Command(command.clone()), false).await;
         }
@@ -184,6 +205,7 @@ impl Run {
             deployment.ledger.lock().task_pause = Some(Duration::from_millis(millis));
             sleep(Duration::from_millis(millis)).await;
         } else if kind == Disruption::Switch {
+            self.upgrade_all().await;
             self.switch().await;
         }
         let faults =
@@ -197,8 +219,7 @@ impl Run {
         clock.inspect(|it| it.change_clock(Duration::ZERO, 100));
     }
 
-    /// Completes the upgrade.
-    async fn switch(&self) {
+    async fn upgrade_all(&self) {
         self.is_switching.store(true, Ordering::Relaxed);
         for node in self.nodes.ids() {
             self.deployment.at(node, |it| it.is_upgraded = true);
@@ -207,6 +228,10 @@ impl Run {
                 self.faults.clone().cause(PlannedFault { at_millis: 0, node, fault }).await;
             }
         }
+    }
+
+    /// Switches to the latest version of the program that runs.
+    async fn switch(&self) {
         loop {
             if let Some(leader) = self.nodes.leader_handle()
                 && leader.upgrade(10 * PAUSE).await.is_ok()

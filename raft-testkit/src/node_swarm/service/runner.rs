@@ -11,6 +11,7 @@ use super::report::ServiceFailure;
 use super::run::{Ended, run};
 use super::shrink::{Case, shrink};
 use super::subject::Subject;
+use super::types::Request;
 use crate::node_swarm::statistics::NodeStatistics;
 use crate::seeds::lowest_failure;
 
@@ -21,7 +22,7 @@ pub(super) type Verdict = Result<NodeStatistics, Box<ServiceFailure>>;
 
 /// For each part of a test, `Ok` once it has done its work in some run, and until then what is wrong.
 #[derive(Default)]
-struct Coverage(BTreeMap<&'static str, Result<(), String>>);
+struct Coverage(BTreeMap<String, Result<(), String>>);
 
 pub(super) fn search(subject: &Subject, seeds: &Range<u64>) -> Verdict {
     // A generator that panics does so on the thread of the test.
@@ -64,10 +65,17 @@ impl Coverage {
         for call in &ledger.calls {
             let part = match (call.is_planned, call.command()) {
                 (true, Some(_)) => "command",
-                (true, None) => "query",
+                (_, None) => "query",
                 (false, Some(_)) if call.outcome.is_err() => "setup",
-                (false, _) => continue,
+                (false, Some(_)) => continue,
             };
+            // A mistake may be in one kind of query, or only in the user's client.
+            let key = match &call.request {
+                Request::Query(_) if !call.is_planned && subject.read.is_some() => continue,
+                Request::Query(query) => format!("{part} {}", subject.types.query.variant(query)),
+                Request::Command(_) => part.to_owned(),
+            };
+            let part = key.trim_end();
             self.note(part, || {
                 let failed = |error| {
                     format!(
@@ -89,9 +97,9 @@ impl Coverage {
         }
     }
 
-    fn note(&mut self, part: &'static str, outcome: impl FnOnce() -> Result<(), String>) {
+    fn note(&mut self, part: &str, outcome: impl FnOnce() -> Result<(), String>) {
         if self.0.get(part) != Some(&Ok(())) {
-            self.0.insert(part, outcome());
+            self.0.insert(part.to_owned(), outcome());
         }
     }
 

@@ -26,6 +26,9 @@ struct Shrinker<'a> {
 }
 
 pub(super) fn shrink(subject: &Subject, case: Case) -> Case {
+    if case.finding.rule == Broken::Hung {
+        return case;
+    }
     let runs = if subject.new.is_on_disk() { 300 } else { 1_500 };
     let shrinker = Shrinker { subject, shortest: RefCell::new(case), runs_left: Cell::new(runs) };
     let failed_at = shrinker.shortest.borrow().finding.at.time.as_millis();
@@ -119,6 +122,10 @@ impl Shrinker<'_> {
         for _ in 0..seeds.min(self.runs_left.get()) {
             self.runs_left.set(self.runs_left.get() - 1);
             if let Ended { ledger, verdict: Err(finding), .. } = run(self.subject, &plan) {
+                if finding.rule == Broken::Hung {
+                    self.runs_left.set(0);
+                    return false;
+                }
                 let rules = (&shortest.finding.rule, &finding.rule);
                 if rules.0 == rules.1 || rules == (&Broken::Undecided, &Broken::Linearizability) {
                     *shortest = Case { plan, ledger, finding };

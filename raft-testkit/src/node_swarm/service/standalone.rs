@@ -1,5 +1,7 @@
 //! State machines without a node, as references and for experiments.
 
+use std::fs;
+
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StateDigest};
 use raft_core::{LogId, LogIndex};
@@ -10,6 +12,8 @@ use super::panics::caught;
 use super::release::{Release, Upgradable};
 use super::types::Outcome;
 use crate::node_swarm::captured_files::quick_directory;
+
+const OF_THE_NODE: [&str; 5] = ["log", "snapshots", "store", "recordings", "IDENTITY"];
 
 /// What a service does when it gets one request at a time.
 pub(super) trait Specification {
@@ -33,7 +37,12 @@ pub(super) struct Standalone {
 
 impl Standalone {
     pub(super) fn open(release: &dyn Release) -> Result<Self, String> {
-        Self::open_in(release, new_directory())
+        let directory = new_directory();
+        if release.is_on_disk() {
+            let create = |name| fs::write(directory.path().join(name), name);
+            OF_THE_NODE.into_iter().try_for_each(create).map_err(|error| error.to_string())?;
+        }
+        Self::open_in(release, directory)
     }
 
     /// Ends the process, and starts the next one on its files.
@@ -43,9 +52,24 @@ impl Standalone {
     }
 
     fn open_in(release: &dyn Release, directory: TempDir) -> Result<Self, String> {
-        let mut machine = caught(|| release.open(directory.path()))?;
+        let mut machine = caught(|| release.open(directory.path())).map_err(|error| {
+            format!(
+                "{error} (the names {} in its directory belong to the node)",
+                OF_THE_NODE.join(", ")
+            )
+        })?;
         let index = caught(|| machine.applied())?;
         Ok(Self { machine, directory, last: LogId { index, ..LogId::ORIGIN }, flushed: index })
+    }
+
+    /// A service has its own files in the directory of its state machine.
+    pub(super) fn check_files_of_node(&self) -> Result<(), String> {
+        let is_intact = |name: &&str| {
+            fs::read(self.directory.path().join(name)).is_ok_and(|it| it == name.as_bytes())
+        };
+        OF_THE_NODE.into_iter().find(|name| !is_intact(name)).map_or(Ok(()), |name| {
+        Err(format!("it has changed `{name}`, which belongs to the node: keep its files in a subdirectory"))
+    })
     }
 
     pub(super) const fn last(&self) -> LogId {

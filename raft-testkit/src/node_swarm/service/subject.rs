@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_server_node::BoxError;
@@ -38,6 +39,7 @@ pub(super) struct Subject {
     pub(super) beside: Option<Answer>,
     pub(super) tasks: Vec<Task>,
     pub(super) search_steps_max: u64,
+    pub(super) run_time_max: Duration,
 }
 
 #[derive(Clone)]
@@ -56,6 +58,7 @@ impl Subject {
             old,
             generator,
             requests: 60,
+            run_time_max: Duration::from_secs(120),
             setup,
             model,
             invariants,

@@ -4,8 +4,9 @@ use std::fmt::{self, Debug};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use raft_core::Prng;
+use raft_core::{LogId, Prng};
 use raft_server_node::BoxError;
 use raft_server_node::typed::{RequestTypes, TypedHandle, TypedMachine, Versioned};
 use serde::Serialize;
@@ -72,11 +73,18 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
 
     /// Begins each run with an earlier program. The nodes are upgraded one by one, some are rolled back, and at last the
     /// cluster switches.
-    pub fn upgrade_from<Old: Versioned<Requests: RequestTypes<Command: Debug>>>(
+    pub fn upgrade_from<Old: Versioned>(
         mut self,
         open: impl Fn(&Path) -> Result<Old, BoxError> + Send + Sync + 'static,
     ) -> Self {
-        let open: Open<Old> = Arc::new(open);
+        let open: Open<Old> = Arc::new(move |directory| {
+            let mut machine = open(directory)?;
+            // An `Upgrade` has switched long ago, and the new program lacks its first version.
+            if !Old::IS_ON_DISK && machine.version() < Old::VERSION_MAX {
+                machine.upgrade(LogId::ORIGIN)?;
+            }
+            Ok(machine)
+        });
         self.subject.old = Some(Arc::new(open));
         self
     }
@@ -116,7 +124,8 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         self
     }
 
-    /// Runs a task in each process of each node, as `Service::task` does. Tokio's time is virtual.
+    /// Runs a task in each process of each node, as `Service::task` does. Tokio's time is virtual. An error fails the
+    /// test unless its node stops: nothing would start the task again.
     pub fn task<F>(
         mut self,
         run: impl Fn(TypedHandle<M::Requests>) -> F + Send + Sync + 'static,
@@ -173,7 +182,7 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         let (name, open, types) = (name.to_owned(), Arc::clone(&self.open), self.subject.types);
         self.subject
             .invariants
-            .push(Arc::new(move |ledger| invariants::check((&name, &holds), &open, types, ledger)));
+            .push(Arc::new(move |ledger| invariants::check(&name, &holds, &open, types, ledger)));
         self
     }
 
@@ -185,6 +194,12 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
     /// The number of requests in a run. The default is 60.
     pub const fn requests(mut self, count: usize) -> Self {
         self.subject.requests = count;
+        self
+    }
+
+    /// The real time after which one run counts as hung. Its thread is left behind. The default is two minutes.
+    pub const fn run_time_max(mut self, time: Duration) -> Self {
+        self.subject.run_time_max = time;
         self
     }
 

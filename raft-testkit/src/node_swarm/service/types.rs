@@ -7,6 +7,7 @@ use bytes::Bytes;
 use raft_server_node::typed::{RequestTypes, decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 /// The characters of a value that a report shows.
 const SHOWN_MAX: usize = 100;
@@ -71,6 +72,16 @@ impl Types {
         }
     }
 
+    /// For an earlier release, whose types may lack `Debug`.
+    pub(super) fn in_json<R: RequestTypes>() -> Self {
+        Self {
+            command: Form::in_json::<R::Command>(),
+            output: Form::in_json::<R::Output>(),
+            query: Form::in_json::<R::Query>(),
+            answer: Form::in_json::<R::Answer>(),
+        }
+    }
+
     pub(super) fn show(&self, request: &Encoded) -> String {
         match request {
             Request::Command(command) => self.command.show(command),
@@ -87,15 +98,24 @@ impl Types {
 }
 
 impl Form {
-    pub(super) fn of<T: Serialize + DeserializeOwned + Debug>() -> Self {
+    fn in_json<T: Serialize + DeserializeOwned>() -> Self {
         Self {
             name: type_name::<T>(),
-            debug: |bytes| Some(format!("{:?}", decode::<T>(bytes).ok()?)),
+            debug: |bytes| {
+                Some(serde_json::to_string(&decode::<T>(bytes).ok()?).unwrap_or_default())
+            },
             equal: |one, other| one == other,
             to_json: |bytes| serde_json::to_string(&decode::<T>(bytes).ok()?).ok(),
             from_json: |text| {
                 serde_json::from_str(text).map(|it: T| encoded(&it)).map_err(|it| it.to_string())
             },
+        }
+    }
+
+    fn of<T: Serialize + DeserializeOwned + Debug>() -> Self {
+        Self {
+            debug: |bytes| Some(format!("{:?}", decode::<T>(bytes).ok()?)),
+            ..Self::in_json::<T>()
         }
     }
 
@@ -116,6 +136,21 @@ impl Form {
 
     pub(super) fn show(&self, bytes: &[u8]) -> String {
         clipped(&self.text(bytes), 0)
+    }
+
+    /// The name of a value's variant or struct; empty for other values.
+    pub(super) fn variant(&self, bytes: &[u8]) -> String {
+        self.text(bytes).chars().take_while(|it| it.is_alphabetic()).collect()
+    }
+
+    /// Whether this type has a value with the same names as one of `new`, and takes its bytes for something else.
+    pub(super) fn misreads(&self, new: &Self, bytes: &[u8]) -> bool {
+        let value = |bytes: &[u8]| serde_json::from_str(&(self.to_json)(bytes)?).ok().map(sorted);
+        let meant = (new.to_json)(bytes)
+            .filter(|json| (new.from_json)(json).is_ok_and(|it| it.len() == bytes.len()));
+        meant
+            .and_then(|json| (self.from_json)(&json).ok())
+            .is_some_and(|meant| value(&meant) != value(bytes))
     }
 
     /// Shows two long results from shortly before their first difference.
@@ -149,6 +184,18 @@ impl Form {
     pub(super) fn text(&self, bytes: &[u8]) -> String {
         (self.debug)(bytes).unwrap_or_else(|| format!("bytes that are no {}", self.name))
     }
+}
+
+/// Any list may be a hash set.
+fn sorted(mut value: Value) -> Value {
+    if let Value::Array(items) = &mut value {
+        items.iter_mut().for_each(|it| *it = sorted(it.take()));
+        items.sort_by_cached_key(Value::to_string);
+    } else if let Value::Object(fields) = &mut value {
+        fields.values_mut().for_each(|it| *it = sorted(it.take()));
+        fields.sort_keys();
+    }
+    value
 }
 
 /// Panics for a type that no node could decode.

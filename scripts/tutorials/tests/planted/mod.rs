@@ -70,6 +70,8 @@ fn missing_sync_is_found() {
     }
     let test = missing_sync::test::database();
     assert!(report_of(|| test.check_syncs()).starts_with("missing sync: data.sqlite-wal"));
+    let other = merging_restore::test::database();
+    assert!(report_of(|| other.check_syncs()).contains("a restore keeps old state"));
 }
 
 #[test]
@@ -89,6 +91,27 @@ fn field_that_snapshots_lack_is_found() {
 #[test]
 fn restore_that_keeps_old_state_is_found() {
     assert_found(&merging_restore::test::database(), "The restore keeps old state");
+}
+
+#[test]
+fn restore_that_removes_files_of_the_node_is_found() {
+    assert_found(&clearing_restore::test::database(), "belongs to the node");
+}
+
+/// The deployed program has both versions, and the next one only the second.
+#[test]
+fn second_upgrade_and_an_invariant_with_a_new_query_pass() {
+    use crate::service::v2;
+
+    let both = |_: &_| Ok(Upgrade::<_, v2::Queue>::new(Queue::default()));
+    let second = ServiceTest::new(
+        |_| Ok(InMemory(v2::Queue::from(Queue::default()))),
+        |_| Request::Command(Command::Take),
+    );
+    second.upgrade_from(both).seeds(0..3).run();
+    let first = ServiceTest::new(both, |_| Request::Command(Command::Take));
+    let first = first.invariant("none is taken", |state| state.answer(&v2::Query::Taken) == 0);
+    first.upgrade_from(|_| Ok(InMemory(Queue::default()))).seeds(0..3).run();
 }
 
 #[test]
