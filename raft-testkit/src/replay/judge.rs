@@ -91,7 +91,6 @@ enum Verdict {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the table is the result")]
 fn nine_of_ten_injected_faults_are_named_and_none_wrongly() {
     let (mut counts, mut table) = (BTreeMap::new(), String::new());
     for seed in SEEDS {

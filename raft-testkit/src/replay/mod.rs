@@ -24,7 +24,8 @@ mod folding;
 mod incident;
 mod incidents;
 mod join;
-#[cfg(all(test, feature = "nodes"))]
+#[cfg(test)]
+#[cfg(feature = "nodes")]
 mod judge;
 mod outages;
 mod point;

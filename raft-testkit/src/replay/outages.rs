@@ -19,12 +19,7 @@ pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
             leader == track.node || !is_recorded(tracks, leader, track.time(step))
         };
         proofs.extend(
-            track
-                .service
-                .proofs
-                .iter()
-                .filter(counts)
-                .map(|it| (track.time(it.0), Some((at, it.0)))),
+            track.proofs.iter().filter(counts).map(|it| (track.time(it.0), Some((at, it.0)))),
         );
     }
     proofs.sort_unstable();

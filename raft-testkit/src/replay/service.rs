@@ -1,9 +1,7 @@
 //! The steps of one node that prove that the cluster served requests.
 
-use std::ops::Range;
-
 use raft_core::recording::CallKind;
-use raft_core::{Body, Input, LogIndex, NodeId, Round};
+use raft_core::{Body, Input, LogIndex, Round};
 
 use super::repeat::Repeated;
 use super::track::{MILLISECOND, Track};
@@ -13,13 +11,9 @@ const SLOW_APPLY_TIME: u64 = 200 * MILLISECOND;
 /// One proof is kept in this time.
 const PROOF_INTERVAL: u64 = 10 * MILLISECOND;
 
+/// Adds the proofs and the slow applies to a track.
 #[derive(Debug, Default)]
 pub(super) struct Service {
-    /// The steps, each with its leader, in which a leader heard from a quorum or a follower from its leader, while no entry
-    /// waited for as long as an outage.
-    pub(super) proofs: Vec<(usize, NodeId)>,
-    /// The steps between which a committed entry waited long for the state machine.
-    pub(super) slow_applies: Vec<Range<usize>>,
     /// An entry that is not committed, or not applied at a leader, and the step since which it waits.
     unfinished: Option<(LogIndex, usize)>,
     /// The same for an entry that is ready for the state machine.
@@ -29,7 +23,7 @@ pub(super) struct Service {
 
 impl Service {
     /// The track has this step already.
-    pub(super) fn add(&mut self, track: &Track, repeated: Repeated<'_>) {
+    pub(super) fn add(&mut self, track: &mut Track, repeated: Repeated<'_>) {
         let Repeated { step, now, node, .. } = repeated;
         let age = |step: usize| now.0.saturating_sub(track.steps[step].local);
         if matches!(repeated.call, Some(CallKind::Resume | CallKind::Wake(_)))
@@ -40,8 +34,8 @@ impl Service {
         let (last, commit, applied) =
             (node.last_log().index, node.commit_index(), node.applied_index());
         if let Some((_, since)) = self.unapplied.filter(|it| age(it.1) >= SLOW_APPLY_TIME) {
-            self.slow_applies.pop_if(|it| it.start == since);
-            self.slow_applies.push(since..step);
+            track.slow_applies.pop_if(|it| it.start == since);
+            track.slow_applies.push(since..step);
         }
         wait(&mut self.unapplied, applied, commit.min(node.persisted_index()), step);
 
@@ -54,12 +48,12 @@ impl Service {
             matches!(repeated.input(), Some(Input::Message(it)) if it.from == leader && matches!(it.body(), Body::AppendEntries(_)))
         };
         if let Some((_, since)) = self.unfinished.filter(|it| age(it.1) >= track.outage_time()) {
-            self.proofs.truncate(self.proofs.partition_point(|it| it.0 <= since));
+            track.proofs.truncate(track.proofs.partition_point(|it| it.0 <= since));
         } else if has_contact
             && (leader != track.node || node.term_at(commit) == Some(node.term()))
-            && self.proofs.last().is_none_or(|it| age(it.0) >= PROOF_INTERVAL)
+            && track.proofs.last().is_none_or(|it| age(it.0) >= PROOF_INTERVAL)
         {
-            self.proofs.push((step, leader));
+            track.proofs.push((step, leader));
         }
         wait(&mut self.unfinished, if leader == track.node { applied } else { commit }, last, step);
     }

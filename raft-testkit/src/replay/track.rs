@@ -11,7 +11,6 @@ use raft_core::recording::{Cause, Note, Part};
 use raft_core::{LogIndex, Membership, NodeId, RoleCause, Term, TransferFailure};
 
 use super::repeat::Ending;
-use super::service::Service;
 
 pub(super) const MILLISECOND: u64 = 1_000_000;
 
@@ -39,7 +38,11 @@ pub(super) struct Track {
     pub(super) marks: Vec<(usize, Mark)>,
     pub(super) campaigns: Vec<Campaign>,
     pub(super) slow_writes: Vec<SlowWrite>,
-    pub(super) service: Service,
+    /// The steps, each with its leader, in which a leader heard from a quorum or a follower from its leader, while no entry
+    /// waited for as long as an outage.
+    pub(super) proofs: Vec<(usize, NodeId)>,
+    /// The steps between which a committed entry waited long for the state machine.
+    pub(super) slow_applies: Vec<Range<usize>>,
     /// The steps before which its clock has jumped, and how far.
     pub(super) clock_jumps: Vec<(usize, u64)>,
     /// Each with the step from which it is in force.
@@ -223,7 +226,10 @@ impl Track {
             .marks
             .iter()
             .rfind(|it| it.0 <= step && matches!(it.1, Mark::Elected(_) | Mark::SteppedDown(_)));
-        last.map_or(self.first_leader == Some(self.node), |it| matches!(it.1, Mark::Elected(_)))
+        last.map_or_else(
+            || self.first_leader == Some(self.node),
+            |it| matches!(it.1, Mark::Elected(_)),
+        )
     }
 
     pub(super) fn last_arrival(&self, peer: NodeId, before: u64) -> Option<u64> {

@@ -45,7 +45,8 @@ impl Track {
             marks: Vec::new(),
             campaigns: Vec::new(),
             slow_writes: Vec::new(),
-            service: Service::default(),
+            proofs: Vec::new(),
+            slow_applies: Vec::new(),
             clock_jumps: Vec::new(),
             memberships: Vec::new(),
             first_term: Term(0),
@@ -104,7 +105,7 @@ impl Builder {
         } else if let Some(CallKind::Wake(_)) = call {
             self.track.marks.push((step, Mark::Woken));
         }
-        self.service.add(&self.track, repeated);
+        self.service.add(&mut self.track, repeated);
         for effect in effects {
             is_steady &= self.on_effect(repeated, effect);
         }
@@ -240,7 +241,7 @@ impl Builder {
         if self.track.steps.is_empty() {
             self.track.steps.push(Step { local, time: 0, commit: LogIndex::ZERO, is_steady: true });
         }
-        Track { service: self.service, ..self.track }
+        self.track
     }
 }
 

@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use raft_core::NodeId;
 
-use super::{absences, links, members, nodes};
 use crate::replay::incident::Urgency;
-use crate::replay::track::{Place, Track};
+use crate::replay::track::Place;
 use crate::replay::words::sentence;
 
 /// An answer adds so many findings: those that share the most time with its incident.
@@ -39,19 +38,6 @@ pub(in crate::replay) enum Topic {
     /// The node was silent for an unknown reason.
     Unknown,
     Other,
-}
-
-/// All findings, by their starts. A link is blamed only for what the nodes at its ends do not explain.
-pub(in crate::replay) fn find(tracks: &[Track]) -> Vec<Finding> {
-    let mut findings = absences::find(tracks);
-    for (at, track) in tracks.iter().enumerate() {
-        findings.extend(nodes::find(track, at).into_iter().chain(members::find(track, at)));
-    }
-    links::add_refusals(tracks, &mut findings);
-    findings.extend(links::find(tracks, &findings));
-    findings.extend(absences::unexplained(tracks, &findings));
-    findings.sort_by_key(|it| it.times.start);
-    findings
 }
 
 /// The sentences about these times that an answer lacks, each after a space.

@@ -5,5 +5,7 @@ mod finding;
 mod links;
 mod members;
 mod nodes;
+mod search;
 
-pub(super) use finding::{Finding, Topic, find, sentences};
+pub(super) use finding::{Finding, Topic, sentences};
+pub(super) use search::find;

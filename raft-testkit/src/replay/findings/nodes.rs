@@ -53,7 +53,7 @@ pub(super) fn find(track: &Track, at: usize) -> Vec<Finding> {
     for (times, details) in series(track, writes) {
         add(Topic::Disk, times, "'s disk had been syncing", details);
     }
-    for (times, details) in series(track, track.service.slow_applies.iter().cloned()) {
+    for (times, details) in series(track, track.slow_applies.iter().cloned()) {
         add(Topic::Other, times, "'s state machine kept committed entries waiting", details);
     }
     for (time, note) in track.notes() {
