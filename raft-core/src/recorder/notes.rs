@@ -92,7 +92,7 @@ impl Note {
             | Self::Unfit(reason)
             | Self::GivesWay(reason)
             | Self::Failed(reason) => {
-                let shown = reason.chars().filter(|it| !it.is_control());
+                let shown = reason.chars().filter(|&it| !it.is_control() && !changes_layout(it));
                 *reason = shown.take(REASON_CHARACTERS_MAX).collect();
             }
             Self::Fit | Self::LostData | Self::Alarm | Self::ShutDown => {}
@@ -107,4 +107,9 @@ impl Note {
             None
         }
     }
+}
+
+/// Whether a character separates lines, sets the direction of text, or has no width.
+const fn changes_layout(character: char) -> bool {
+    matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }

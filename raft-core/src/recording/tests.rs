@@ -244,7 +244,7 @@ fn format_and_not_the_release_decides_whether_a_recording_is_read() {
 #[test]
 fn notes_outlast_the_ring_and_failed_dials_displace_no_other_note() {
     let mut host = Host::new(16 << 10);
-    host.node.note(Timestamp(0), super::Note::Unfit("a\x1b\nb".into()));
+    host.node.note(Timestamp(0), super::Note::Unfit("a\x1b\n\u{2028}\u{202e}\u{2066}b".into()));
     // Forty single failures, and then a series.
     for second in (0..800).step_by(20).chain(900..1000) {
         let (peer, failure) = (NodeId(2), crate::ports::ConnectionFailure::Other);

@@ -70,18 +70,22 @@ async fn node_without_a_leader_saves_why_its_connections_fail() {
     let builder = builder.config(config(1, |it| *it = Node::settings()));
     let _node =
         builder.recording(RecordingOptions::in_directory(directory.path())).start().await.unwrap();
-    saved(directory.path(), Cause::Stall).await;
+    saved(directory.path(), Cause::LeaderChange).await;
     let file = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
     let notes = recording::read(file.into()).unwrap().parts.remove(0).notes;
     assert_eq!(notes[0].1, Note::Connection { peer, failure, reason: "expired".into() });
 }
 
 #[tokio::test]
-async fn recording_after_a_restart_has_the_last_file_of_the_killed_process() {
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("000001-1-00000001-term-1-leader.recording"), "old").unwrap();
-    let node = start(RecordingOptions::in_directory(directory.path())).await;
-    assert!(node.recording(Moment::Now).await.unwrap().starts_with(b"old"));
+async fn recording_after_a_restart_has_the_last_file_of_the_killed_process_if_it_is_recent() {
+    for (age_millis, is_included) in [(60_000, true), (7_200_000, false)] {
+        let directory = tempfile::tempdir().unwrap();
+        let millis = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() - age_millis;
+        let name = format!("000001-{millis}-00000001-term-1-leader.recording");
+        fs::write(directory.path().join(name), "old").unwrap();
+        let node = start(RecordingOptions::in_directory(directory.path())).await;
+        assert_eq!(node.recording(Moment::Now).await.unwrap().starts_with(b"old"), is_included);
+    }
 }
 
 #[test]

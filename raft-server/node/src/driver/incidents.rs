@@ -19,6 +19,11 @@ const AFTERMATH: Duration = Duration::from_secs(1);
 /// for each of its stalls.
 const INTERVAL_FOR_LEADERS: Duration = Duration::from_secs(5);
 const INTERVAL_FOR_OTHERS: Duration = Duration::from_secs(20);
+/// After so many files of stalls in a series, each further file doubles the interval.
+const PROMPT_STALL_FILES: u32 = 3;
+const INTERVAL_MAX: Duration = Duration::from_secs(3600);
+/// So much time without a stall ends a series.
+const QUIET_TIME: Duration = Duration::from_secs(600);
 /// How often the notes are updated and the service is examined.
 const EXAMINATION_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node that stops waits for its last file.
@@ -35,6 +40,7 @@ pub(super) struct Incidents {
     /// The next file. It covers all incidents until then.
     due: Option<(Timestamp, Cause)>,
     last_saved: Option<Timestamp>,
+    stalls: StallSeries,
     next_examination: Timestamp,
     /// `None` in a node that does not record.
     examined: Option<Box<(HostNotes, ServiceWatch)>>,
@@ -49,6 +55,7 @@ impl Incidents {
             is_stalled: false,
             due: None,
             last_saved: None,
+            stalls: StallSeries::default(),
             next_examination: Timestamp(0),
             examined: None,
         }
@@ -61,7 +68,7 @@ impl Incidents {
                 | Event::FollowerResponds { .. }
                 | Event::TransferFailed { .. }
         ) {
-            self.plan(now, Cause::Stall, INTERVAL_FOR_OTHERS);
+            self.plan_stall(now);
         }
     }
 
@@ -91,7 +98,7 @@ impl Incidents {
         }
         let was_stalled = std::mem::replace(&mut self.is_stalled, is_stalled);
         if has_paused || is_stalled && !was_stalled {
-            self.plan(now, Cause::Stall, INTERVAL_FOR_OTHERS);
+            self.plan_stall(now);
         }
         if has_alarm {
             core.note(now, Note::Alarm);
@@ -101,7 +108,17 @@ impl Incidents {
             && let Some((_, cause)) =
                 self.due.take_if(|(due, _)| *due <= now && !keeper.is_saving())
         {
-            self.last_saved = Some(now);
+            // The first file of a start without a leader is kept as long as the file of a lost leader.
+            let is_leaderless_start =
+                self.last_saved.replace(now).is_none() && core.leader().is_none();
+            let cause = if cause == Cause::Stall && is_leaderless_start {
+                Cause::LeaderChange
+            } else {
+                cause
+            };
+            if cause == Cause::Stall && core.leader().is_some() {
+                self.stalls.on_file();
+            }
             take(core, now, cause).into_iter().for_each(|recording| keeper.save(recording));
         }
     }
@@ -159,9 +176,16 @@ impl Incidents {
         if applied.is_none() && self.last_saved.is_none() && needs_file {
             self.plan(now.after(INTERVAL_FOR_LEADERS), Cause::Stall, INTERVAL_FOR_LEADERS);
         } else if needs_file || has_other_health {
-            let interval = applied.map_or(INTERVAL_FOR_LEADERS, |_| INTERVAL_FOR_OTHERS);
-            self.plan(now, Cause::Stall, interval);
+            match core.leader() {
+                Some(_) => self.plan_stall(now),
+                None => self.plan(now, Cause::Stall, INTERVAL_FOR_LEADERS),
+            }
         }
+    }
+
+    fn plan_stall(&mut self, now: Timestamp) {
+        let interval = self.stalls.on_stall(now);
+        self.plan(now, Cause::Stall, interval);
     }
 
     fn plan(&mut self, now: Timestamp, cause: Cause, interval: Duration) {
@@ -179,8 +203,45 @@ impl Incidents {
     }
 }
 
+/// Spaces the files of a node that stalls again and again.
+#[derive(Debug, Default)]
+struct StallSeries {
+    last_stall: Timestamp,
+    files: u32,
+}
+
+impl StallSeries {
+    /// Returns the least time from the last file to the file of this stall.
+    fn on_stall(&mut self, now: Timestamp) -> Duration {
+        if now.since(std::mem::replace(&mut self.last_stall, now)) >= QUIET_TIME {
+            self.files = 0;
+        }
+        let factor = 2_u32.saturating_pow(self.files.saturating_sub(PROMPT_STALL_FILES));
+        INTERVAL_FOR_OTHERS.saturating_mul(factor).min(INTERVAL_MAX)
+    }
+
+    const fn on_file(&mut self) {
+        self.files = self.files.saturating_add(1);
+    }
+}
+
 /// What the core has recorded.
 fn take(core: &Node, now: Timestamp, cause: Cause) -> Option<Recording> {
     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).ok();
     core.recording(Label { cause, now, unix_time })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_recurring_stalls_become_rare_until_a_quiet_period() {
+        let mut series = StallSeries::default();
+        for seconds in [20, 20, 20, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600] {
+            assert_eq!(series.on_stall(Timestamp(0)).as_secs(), seconds);
+            series.on_file();
+        }
+        assert_eq!(series.on_stall(Timestamp(0).after(QUIET_TIME)), INTERVAL_FOR_OTHERS);
+    }
 }

@@ -100,14 +100,15 @@ pub(super) fn select(
     Ok((before.into_iter().chain(later.into_iter().take(1)).collect(), after.is_none()))
 }
 
-/// The last file of the previous process, if this process has started recently. It shows whether that process was killed.
+/// The last file of the previous process, if that file and this start are recent. It shows whether that process was killed.
 pub(super) fn before_start(
     directory: &Path,
     cluster: ClusterId,
     started: SystemTime,
 ) -> Option<SavedRecording> {
     started.elapsed().ok().filter(|&age| age < STOP_AGE_MAX)?;
-    list(directory).ok()?.into_iter().rfind(|it| it.cluster == short(cluster) && it.time < started)
+    let is_recent = |time| started.duration_since(time).is_ok_and(|age| age < STOP_AGE_MAX);
+    list(directory).ok()?.into_iter().rfind(|it| it.cluster == short(cluster) && is_recent(it.time))
 }
 
 /// Writes a recording, and removes those for which there is no room then. It is not synced: that would delay the syncs of the
