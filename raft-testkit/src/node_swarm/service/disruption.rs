@@ -16,8 +16,8 @@ pub(super) enum Disruption {
     Restart,
     Pause,
     Isolate,
-    /// A leader then does not notice that it was replaced.
-    IsolateWithSlowClock,
+    /// Whichever node leads. Its clock is slow, so it does not notice that it was replaced.
+    IsolateLeader,
     DropIncoming,
     DelayOutgoing,
     SlowApply,
@@ -43,7 +43,7 @@ impl Disruption {
             return *prng.pick(&[
                 Crash,
                 Isolate,
-                IsolateWithSlowClock,
+                IsolateLeader,
                 DropIncoming,
                 Snapshot,
                 FallBehind,
@@ -74,7 +74,7 @@ impl Disruption {
             Self::StopBeforeCommit => Fault::FailNext { call: PortCall::Flush, millis },
             Self::Restart | Self::Upgrade | Self::RollBack => Fault::ShutDown { down_millis },
             Self::Pause => Fault::Pause { millis },
-            Self::Isolate | Self::IsolateWithSlowClock => {
+            Self::Isolate | Self::IsolateLeader => {
                 Fault::Cut { to: others, both_directions: true, millis }
             }
             Self::DropIncoming => {
@@ -107,7 +107,7 @@ impl Disruption {
             Self::Restart => "is shut down",
             Self::Pause => "is paused",
             Self::Isolate => "is cut off",
-            Self::IsolateWithSlowClock => "is cut off, and its clock is slow,",
+            Self::IsolateLeader => "is cut off, and its clock is slow,",
             Self::DropIncoming => "receives no messages",
             Self::DelayOutgoing => "has its messages delayed",
             Self::SlowApply => "applies no entries",

@@ -46,7 +46,9 @@ impl Plan {
         for (request, seed) in subject.generator.requests(&seeds).into_iter().zip(seeds) {
             let fault = prng.one_in(requests_per_fault).then(|| {
                 let kind = Disruption::random(prng, !subject.tasks.is_empty());
-                Action::Disrupt(kind, *prng.pick(&[50, 500, 1_000, 2_000]))
+                // A leader is replaced only after an election.
+                let least = if kind == Disruption::IsolateLeader { 2_000 } else { 0 };
+                Action::Disrupt(kind, least.max(*prng.pick(&[50, 500, 1_000, 2_000])))
             });
             for action in fault.into_iter().chain([Action::Send(request, seed)]) {
                 // Half of the steps meet the one before while that is in progress.

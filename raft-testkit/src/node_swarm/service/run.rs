@@ -198,6 +198,8 @@ impl Run {
         if kind == Disruption::RollBack && self.is_switching.load(Ordering::Relaxed) {
             return;
         }
+        let node =
+            self.nodes.leader().filter(|_| kind == Disruption::IsolateLeader).unwrap_or(node);
         deployment.ledger.lock().note(kind.describe(node, millis));
         if matches!(kind, Disruption::Upgrade | Disruption::RollBack) {
             deployment.at(node, |it| it.is_upgraded = kind == Disruption::Upgrade);
@@ -213,7 +215,7 @@ impl Run {
                 deployment.at(node, |it| it.has_lost_power |= matches!(fault, Fault::Crash { .. }));
                 self.faults.clone().cause(PlannedFault { at_millis: 0, node, fault })
             });
-        let clock = (kind == Disruption::IsolateWithSlowClock).then(|| self.nodes.machine(node));
+        let clock = (kind == Disruption::IsolateLeader).then(|| self.nodes.machine(node));
         clock.inspect(|it| it.change_clock(Duration::ZERO, 10));
         faults.collect::<JoinSet<()>>().join_all().await;
         clock.inspect(|it| it.change_clock(Duration::ZERO, 100));

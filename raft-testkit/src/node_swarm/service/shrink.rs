@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use raft_core::NodeId;
 
 use super::finding::{Broken, Finding};
+use super::history::History;
 use super::ledger::Ledger;
 use super::plan::{Action, Plan};
 use super::run::{Ended, run};
@@ -46,6 +47,7 @@ pub(super) fn shrink(subject: &Subject, case: Case) -> Case {
                 .filter(|it| it.node.get() > 3)
                 .for_each(|it| it.node = NodeId(it.node.get() - 2));
         });
+        shrinker.send_in_order_of_log(seeds);
         while shrinker.attempt(seeds, merge_first_faults) {}
         // A fault may be needed only because it makes another node lead.
         for other in [2, 3].map(NodeId) {
@@ -96,6 +98,25 @@ fn lead_at_first(plan: &mut Plan, other: NodeId) {
 impl Shrinker<'_> {
     fn length(&self) -> usize {
         self.shortest.borrow().plan.steps.len()
+    }
+
+    /// Some steps are needed only because they delay a command. So each command is sent when it took effect.
+    fn send_in_order_of_log(&self, seeds: u64) {
+        let times: Vec<_> = {
+            let ledger = &self.shortest.borrow().ledger;
+            let history = History::of(self.subject, ledger);
+            let planned = ledger.calls.iter().enumerate().filter(|(_, call)| call.is_planned);
+            planned
+                .map(|(call, _)| u64::try_from(history.entry_of(call)?.at.time.as_millis()).ok())
+                .collect()
+        };
+        self.attempt(seeds, |plan| {
+            let requests = plan.steps.iter_mut().filter(|it| matches!(it.action, Action::Send(..)));
+            for (step, time) in requests.zip(times) {
+                time.inspect(|&time| (step.at_millis, step.node) = (time, NodeId(1)));
+            }
+            plan.steps.sort_by_key(|step| step.at_millis);
+        });
     }
 
     fn simplify_values(&self) {
