@@ -51,7 +51,7 @@ def pause(machine: Machine) -> Callable[[], object]:
 
 
 INCIDENTS: dict[str, tuple[Fault, str]] = {
-    "killed": (kill, r"node 1 started again .* its process was killed or crashed"),
+    "killed": (kill, r"node 1 ended abruptly: .* its process was killed or crashed"),
     "stalled": (stall_disk, r"node 1's disk had been syncing for [\d.]+ s, so it stepped down"),
     "cut": (cut_outgoing, r"the link from node 1 to node [23] failed in that direction only"),
     "paused": (pause, r"node 1 did not run for [\d.]+ s: its process or its machine was paused"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use raft_core::recording::Cause;
 use raft_core::{NodeId, RoleCause, Term};
 
-use super::findings::Finding;
+use super::findings::{Evidence, Finding};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::silence::{Silence, explain_step_down, step_down};
 use super::track::{Campaign, MILLISECOND, Mark, Place, Track};
@@ -61,7 +61,7 @@ fn election(
     let telling = campaigns
         .iter()
         .min_by_key(|it| (it.1.former.is_none(), tracks[it.0].node != leader, began(it)));
-    let mut evidence = vec![place];
+    let mut evidence = Evidence { steps: vec![place], ..Evidence::default() };
     let (why, first) = match telling {
         None => {
             let remedy = format!(
@@ -91,7 +91,7 @@ fn election(
     let title = format!("node {leader} became the leader of term {term}");
     let outage = telling.and_then(|it| outage(tracks, it.1, time)).unwrap_or_default();
     let answer = format!("Node {leader} became the leader of term {term}{outage}. {why}");
-    let is_forced = evidence.iter().any(|&(at, step)| tracks[at].gives_way(step).is_some());
+    let is_forced = evidence.steps.iter().any(|&(at, step)| tracks[at].gives_way(step).is_some());
     let is_intended =
         !is_forced && telling.is_some_and(|it| it.1.cause == RoleCause::TransferRequested);
     let incident = Incident::new(IncidentKind::Election(term), time, title, answer);
@@ -102,7 +102,7 @@ fn election(
     } else {
         Urgency::Usual
     };
-    Incident { urgency, ..incident.since(first, evidence) }
+    Incident { urgency, named: evidence.named, ..incident.since(first, evidence.steps) }
 }
 
 /// The end of a sentence, if the former leader has stepped down long before an election.
@@ -146,11 +146,11 @@ pub(super) fn explain_campaign(
     findings: &[Finding],
     at: usize,
     campaign: &Campaign,
-    evidence: &mut Vec<Place>,
+    evidence: &mut Evidence,
 ) -> String {
     let (track, place) = (&tracks[at], (at, campaign.step));
     let (id, time) = (track.node, track.time(campaign.step));
-    evidence.push(place);
+    evidence.steps.push(place);
     let why = match (campaign.cause, campaign.former) {
         (RoleCause::TransferRequested, Some((leader, _))) => {
             transfer(tracks, (leader, id), time, evidence)
@@ -178,13 +178,13 @@ fn transfer(
     tracks: &[Track],
     (leader, to): (NodeId, NodeId),
     time: u64,
-    evidence: &mut Vec<Place>,
+    evidence: &mut Evidence,
 ) -> String {
     let begun = tracks.iter().enumerate().filter(|(_, it)| it.node == leader && it.began() <= time);
     let reason = begun.max_by_key(|(_, it)| it.began()).and_then(|(at, track)| {
         let recent = track.marks_until(time).take_while(|it| time - track.time(it.0) < STOP_TIME);
         let (step, mark) = recent.into_iter().find(|it| matches!(it.1, Mark::Transfers { .. }))?;
-        evidence.push((at, step));
+        evidence.steps.push((at, step));
         if let Some(why) = track.gives_way(step) {
             return Some(format!(" by itself, because {why}"));
         }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use raft_core::Term;
+use raft_core::{NodeId, Term};
 
+use super::findings::{Named, Topic};
 use super::track::Place;
 
 /// Something unusual in a recording.
@@ -24,6 +25,8 @@ pub struct Incident {
     pub(super) ended: u64,
     /// The steps that show the cause.
     pub(super) evidence: Vec<Place>,
+    /// The faults that the explanation of its cause names.
+    pub(super) named: Named,
     pub(super) urgency: Urgency,
 }
 
@@ -77,6 +80,7 @@ impl Incident {
             began: time,
             ended: time,
             evidence: Vec::new(),
+            named: Named::default(),
             urgency: if kind >= IncidentKind::Failure { Urgency::High } else { Urgency::Usual },
         }
     }
@@ -85,6 +89,11 @@ impl Incident {
     pub(super) const fn rank(&self) -> (Urgency, IncidentKind) {
         let is_election = matches!(self.kind, IncidentKind::Election(_));
         (self.urgency, if is_election { IncidentKind::Outage } else { self.kind })
+    }
+
+    pub(super) fn naming(mut self, topic: Topic, node: NodeId) -> Self {
+        self.named.add(topic, node);
+        self
     }
 
     pub(super) fn since(self, began: u64, evidence: Vec<Place>) -> Self {

@@ -3,7 +3,7 @@
 use raft_core::recording::Cause;
 
 use super::elections::{elections, explain_campaign};
-use super::findings::{self, Finding, Topic};
+use super::findings::{self, Evidence, Finding, Topic};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::outages::outages;
 use super::repeat::Ending;
@@ -60,7 +60,9 @@ fn disturbance(tracks: &[Track], finding: &Finding, listed: &[Incident]) -> Opti
     };
     (!listed.iter().any(is_same)).then(|| {
         let (title, answer) = (finding.title.clone(), sentence(&finding.clause()));
-        let incident = Incident::new(IncidentKind::Disturbance, finding.times.start, title, answer);
+        let mut incident =
+            Incident::new(IncidentKind::Disturbance, finding.times.start, title, answer);
+        incident.named.add_finding(finding);
         let ended = finding.times.end.min(tracks.iter().map(Track::end).max().unwrap_or(0));
         Incident { ended, evidence: vec![finding.evidence], urgency: finding.urgency, ..incident }
     })
@@ -86,14 +88,14 @@ fn add_context(
             incident.urgency = Urgency::Routine;
         }
     }
-    let others = findings::sentences(findings, &times, &incident.answer);
+    let others = findings::sentences(findings, &times, incident.named.clone());
     if !others.is_empty() {
         incident.answer += &format!(" Also at that time:{others}");
     }
 }
 
 fn in_vain(tracks: &[Track], findings: &[Finding], at: usize, campaign: &Campaign) -> Incident {
-    let (track, mut evidence) = (&tracks[at], Vec::new());
+    let (track, mut evidence) = (&tracks[at], Evidence::default());
     let (id, began) = (track.node, track.time(campaign.step));
     let why = explain_campaign(tracks, findings, at, campaign, &mut evidence);
     let outcome = match campaign.end {
@@ -115,7 +117,7 @@ fn in_vain(tracks: &[Track], findings: &[Finding], at: usize, campaign: &Campaig
     let is_leaderless =
         campaign.end.is_none() && lasts(&track) && tracks.iter().filter(lasts).all(campaigns);
     let urgency = if is_leaderless { Urgency::High } else { Urgency::Usual };
-    Incident { urgency, ..incident.since(began, evidence) }
+    Incident { urgency, named: evidence.named, ..incident.since(began, evidence.steps) }
 }
 
 fn stalls(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
@@ -129,6 +131,7 @@ fn stalls(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
             let answer =
                 format!("Node {id}'s disk had been syncing for {length}, without progress.");
             Incident::new(IncidentKind::Stall, ended, title, answer)
+                .naming(Topic::Disk, id)
                 .since(began, vec![(at, write.began)])
         })
     })
@@ -143,6 +146,7 @@ fn pauses(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
             "Node {id} did not run for up to {length}: its process or its machine was paused."
         );
         Incident::new(IncidentKind::Pause, ended, title, answer)
+            .naming(Topic::Pause, id)
             .since(began, vec![(at, step - 1), (at, step)])
     })
 }
@@ -196,6 +200,7 @@ fn ending(track: &Track, at: usize) -> Option<Incident> {
     let (title, answer) = (format!("node {id} {what}"), format!("Node {id} {what} {details}."));
     Some(
         Incident::new(kind, track.end(), title, answer)
+            .naming(Topic::Absence, id)
             .since(track.end(), vec![(at, track.steps.len() - 1)]),
     )
 }

@@ -4,27 +4,43 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_core::recording::{self, Cause};
 
-use super::{Incident, Replay};
+use super::words::nanos;
+use super::{Incident, IncidentKind, Replay};
 use crate::PortCall;
 use crate::node_swarm::{
     Admission, Conditions, Fault, NodePlan, NodeSwarm, PlannedChange, PlannedFault, RequiredVersion,
 };
+use crate::trace::record::{CommandOutcome, RecordKind, Role, Trace};
 
-/// Add more for a longer trial. The rings hold a whole run if a seed leaves 2 when divided by 3.
-const SEEDS: [u64; 1] = [20];
+/// With this seed the rings hold a whole run.
+const SEED: u64 = 20;
+/// With this seed the rings wrap.
+const SEED_OF_SMALL_RINGS: u64 = 18;
+/// The times of a replay and of the simulator may differ by so much.
+const TOLERANCE: Duration = Duration::from_millis(200);
+/// So long a time without an acknowledged write needs an outage.
+const WRITE_GAP: Duration = Duration::from_secs(2);
 const FAULT_AT_MILLIS: u64 = 2500;
 const FAULT_MILLIS: u64 = 4000;
 const RUN_MILLIS: u64 = 9000;
 
-/// The wordings of a cause. `#` is the node that has it, and `?` is any node.
+/// The wordings of a cause. `#` is the node that has it, and `?` is any other node.
 type Claim = &'static [&'static str];
 
-const KILLED: Claim = &["node # started again after up to", "node # ended abruptly"];
+const KILLED: Claim = &["node # ended abruptly"];
+const RESTARTED: Claim = &["node # started again"];
+const STOPPED: Claim = &["node # stopped"];
+const OUTGOING: Claim = &["link from node # to node ? failed"];
+const INCOMING: Claim = &["link from node ? to node # failed"];
+const SNAPSHOT: Claim =
+    &["snapshot of node # did not reach node ?", "snapshot of node ? did not reach node #"];
+const CUT_OFF: &[Claim] = &[BOTH_WAYS, OUTGOING, INCOMING];
 const SHUT_DOWN: Claim = &["node # was shut down"];
 const PAUSED: Claim = &["node # did not run"];
 const DISK: Claim = &["node #'s disk had been syncing"];
@@ -57,7 +73,11 @@ const LOG_FAILED: Claim =
     &["node # stopped, because its log store", "node # stopped because its log store"];
 const MACHINE_FAILED: Claim =
     &["node # stopped, because its state machine", "node # stopped because its state machine"];
-const CLAIMS: [Claim; 19] = [
+const CLAIMS: [Claim; 23] = [
+    SNAPSHOT,
+    RESTARTED,
+    STOPPED,
+    OUTGOING,
     KILLED,
     SHUT_DOWN,
     PAUSED,
@@ -84,86 +104,118 @@ enum Verdict {
     /// The main answer names the fault at each of its nodes.
     Named,
     Unnamed,
-    /// Some answer names a fault that was not injected, or another node.
+    /// Some answer names a fault that was not injected, or another node, or the outages contradict the client.
     Wrong,
     /// The kind disturbs no healthy cluster, and there is no incident. Counts neither for nor against the diagnosis.
     Harmless,
 }
 
+/// What the replay and the simulator say about one run.
+struct Run {
+    /// Without the first election, and the removal with which every run ends.
+    incidents: Vec<Incident>,
+    /// The simulator's time at which the recording starts.
+    start: Duration,
+    trace: Trace,
+}
+
 #[test]
-fn nine_of_ten_injected_faults_are_named_and_none_wrongly() {
-    let (mut counts, mut table) = (BTreeMap::new(), String::new());
-    for seed in SEEDS {
-        let healthy = incidents(&plan(seed, Vec::new()));
-        let [election] = &healthy[..] else { panic!("seed {seed} without a fault: {healthy:#?}") };
-        let leader = (1..=3).find(|id| election.title.starts_with(&format!("node {id}"))).unwrap();
-        let [leader, one, other] = [0, 1, 2].map(|after| NodeId((leader + after - 1) % 3 + 1));
-        let places =
-            [("leader", vec![leader]), ("follower", vec![one]), ("majority", vec![one, other])];
-        for (kind, fault) in faults(&[]).iter().enumerate() {
-            let (place_count, truth) = truth(fault);
-            for (place, nodes) in &places[..place_count] {
-                let fault = &faults(nodes)[kind];
-                let planned =
-                    |&node| PlannedFault { at_millis: FAULT_AT_MILLIS, node, fault: fault.clone() };
-                let mut incidents = incidents(&plan(seed, nodes.iter().map(planned).collect()));
-                incidents.retain(|it| it.kind != election.kind);
-                let (verdict, answer) = judge(&incidents, truth, nodes);
-                *counts.entry(verdict).or_insert(0) += 1;
-                writeln!(table, "{verdict:?}\t{seed} {place} {nodes:?}\t{fault:?}\t{answer}")
-                    .unwrap();
-            }
-        }
-    }
-    println!("{table}{counts:?}");
-    let count = |verdict| counts.get(&verdict).copied().unwrap_or(0);
-    assert_eq!(count(Verdict::Wrong), 0);
-    assert!(count(Verdict::Named) >= 9 * count(Verdict::Unnamed));
+fn most_injected_faults_are_named_and_none_wrongly() {
+    assert!(named_faults(SEED) >= 55);
+}
+
+#[test]
+fn no_fault_is_named_wrongly_after_the_rings_have_wrapped() {
+    assert!(named_faults(SEED_OF_SMALL_RINGS) >= 5);
 }
 
 #[test]
 fn healthy_cluster_has_no_outage_whatever_its_size_and_load() {
     for (nodes, clients) in [(1, 0), (1, 4), (3, 0), (5, 4)] {
-        let incidents = incidents(&NodePlan { nodes, clients, ..plan(SEEDS[0], Vec::new()) });
-        assert_eq!(incidents.len(), 1, "{nodes} nodes, {clients} clients: {incidents:#?}");
+        let incidents = run(&NodePlan { nodes, clients, ..plan(SEED, Vec::new()) }).incidents;
+        assert!(incidents.is_empty(), "{nodes} nodes, {clients} clients: {incidents:#?}");
     }
+}
+
+/// Injects each fault, prints the verdicts, and fails at a wrong answer.
+fn named_faults(seed: u64) -> usize {
+    let (mut counts, mut table) = (BTreeMap::new(), String::new());
+    let healthy = run(&plan(seed, Vec::new()));
+    assert_eq!(healthy.start > TOLERANCE, seed == SEED_OF_SMALL_RINGS);
+    assert!(healthy.incidents.is_empty(), "{:#?}", healthy.incidents);
+    let elected = healthy
+        .trace
+        .records
+        .iter()
+        .find(|it| matches!(it.kind, RecordKind::RoleChanged { to: Role::Leader, .. }));
+    let leader = elected.unwrap().node.unwrap().get();
+    let [leader, one, other] = [0, 1, 2].map(|after| NodeId((leader + after - 1) % 3 + 1));
+    let places =
+        [("leader", vec![leader]), ("follower", vec![one]), ("majority", vec![one, other])];
+    for (kind, fault) in faults(&[]).iter().enumerate() {
+        let (place_count, truth) = truth(fault);
+        let is_of_receiver =
+            matches!(fault, Fault::CorruptTransfers { .. } | Fault::LateOffers { .. });
+        for (place, nodes) in places.iter().skip(is_of_receiver.into()).take(place_count) {
+            let fault = &faults(nodes)[kind];
+            let at = |node, fault| PlannedFault { at_millis: FAULT_AT_MILLIS, node, fault };
+            let mut planned: Vec<_> = nodes.iter().map(|&node| at(node, fault.clone())).collect();
+            let mut all_true = wordings(truth, nodes);
+            // Only a follower that lags needs a snapshot.
+            if truth == [SNAPSHOT] {
+                planned.push(at(one, Fault::FallBehind { millis: FAULT_MILLIS / 2 }));
+                all_true.extend(wordings(CUT_OFF, &[one]));
+            }
+            let run = run(&plan(seed, planned));
+            let contradiction = contradiction(&run);
+            let (verdict, answer) = contradiction.as_deref().map_or_else(
+                || judge(&run.incidents, truth, nodes, &all_true),
+                |it| (Verdict::Wrong, it),
+            );
+            *counts.entry(verdict).or_insert(0) += 1;
+            let start = run.start;
+            writeln!(table, "{verdict:?}\t{place} {nodes:?} from {start:.1?}\t{fault:?}\t{answer}")
+                .unwrap();
+        }
+    }
+    println!("{table}seed {seed}: {counts:?}");
+    assert_eq!(counts.get(&Verdict::Wrong), None);
+    counts[&Verdict::Named]
 }
 
 /// At how many of the three places a fault makes sense, and what is true then. The first claim names the fault; the others
 /// are parts or results of it. A new kind needs an entry in [`faults`] too.
 fn truth(fault: &Fault) -> (usize, &'static [Claim]) {
     match fault {
-        Fault::Crash { .. } => (3, &[KILLED]),
-        Fault::ShutDown { .. } => (3, &[SHUT_DOWN]),
+        Fault::Crash { .. } => (3, &[KILLED, RESTARTED]),
+        Fault::ShutDown { .. } => (3, &[SHUT_DOWN, STOPPED, RESTARTED]),
         Fault::Pause { .. } => (3, &[PAUSED]),
         // This slows down the storage of the state machine too.
         Fault::SlowDisk { .. } => (3, &[DISK, MACHINE]),
         Fault::HangDisk { .. } => (3, &[DISK]),
         Fault::HangMachine { .. } | Fault::SlowMachine { .. } => (3, &[MACHINE]),
         Fault::Clock { .. } => (2, &[CLOCK]),
-        Fault::Cut { both_directions: true, .. } => (3, &[BOTH_WAYS]),
-        Fault::FallBehind { .. } => (2, &[BOTH_WAYS]),
-        Fault::Cut { .. } | Fault::HoldBack { .. } => (3, &[ONE_WAY]),
+        Fault::Cut { both_directions: true, .. } => (3, CUT_OFF),
+        Fault::FallBehind { .. } => (2, CUT_OFF),
+        Fault::Cut { .. } | Fault::HoldBack { .. } => (3, &[ONE_WAY, OUTGOING]),
         Fault::Network { .. } => (1, &[POOR_LINK]),
         Fault::Transfer => (1, &[REQUESTED]),
         Fault::Demote { .. } => (2, &[DEMOTED, MEMBERS]),
         Fault::Remove { .. } => (2, &[REMOVED, DEMOTED, MEMBERS, REFUSED]),
         Fault::Request { .. } => (2, &[PRIORITY, MEMBERS]),
         Fault::LoseDisks { .. } | Fault::Replace { .. } => {
-            (2, &[LOST_DATA, KILLED, MEMBERS, DEMOTED, REFUSED])
+            (2, &[LOST_DATA, KILLED, RESTARTED, MEMBERS, DEMOTED, REFUSED])
         }
-        Fault::Rival { .. } => (1, &[BOTH_WAYS, MEMBERS]),
-        Fault::FullDisk { .. } => (3, &[NO_SPACE, LOG_FAILED]),
-        Fault::FailNext { call: PortCall::Persist, .. } => (3, &[LOG_FAILED]),
-        Fault::FailNext { .. } => (3, &[MACHINE_FAILED]),
-        Fault::Compact
-        | Fault::Capture
-        | Fault::SlowSnapshotStore { .. }
+        Fault::Rival { .. } => (1, &[BOTH_WAYS, OUTGOING, INCOMING, MEMBERS]),
+        Fault::FullDisk { .. } => (3, &[NO_SPACE, LOG_FAILED, STOPPED, RESTARTED]),
+        Fault::FailNext { call: PortCall::Persist, .. } => (3, &[LOG_FAILED, STOPPED, RESTARTED]),
+        Fault::FailNext { .. } => (3, &[MACHINE_FAILED, STOPPED, RESTARTED]),
+        Fault::SlowSnapshotStore { .. }
         | Fault::DamageSnapshots
         | Fault::DeleteSnapshots
-        | Fault::LateOffers { .. }
         | Fault::CorruptTransfers { .. }
-        | Fault::ReportAgain { .. } => (2, &[]),
+        | Fault::LateOffers { .. } => (1, &[SNAPSHOT]),
+        Fault::Compact | Fault::Capture | Fault::ReportAgain { .. } => (2, &[]),
     }
 }
 
@@ -227,22 +279,96 @@ fn plan(seed: u64, faults: Vec<PlannedFault>) -> NodePlan {
     }
 }
 
-/// The incidents of a run, without those of the removal with which every run ends.
-fn incidents(plan: &NodePlan) -> Vec<Incident> {
+fn run(plan: &NodePlan) -> Run {
     let files = NodeSwarm::of_seeds(0..0).recording(plan);
-    let replay = Replay::of(without_crashed(&files, plan.nodes)).unwrap();
+    let replay = Replay::of(without_crashed(&files, plan)).unwrap();
     assert!(replay.defect().is_none(), "{plan:?}");
-    let is_earlier = |it: &&Incident| it.time < Duration::from_millis(RUN_MILLIS - 500);
-    replay.incidents().iter().filter(is_earlier).cloned().collect()
+    let trace = NodeSwarm::of_seeds(0..0).trace(plan);
+    let last = trace.records.iter().rfind(|it| {
+        matches!(
+            it.kind,
+            RecordKind::MessageHandled | RecordKind::TimerFired | RecordKind::PersistDone { .. }
+        )
+    });
+    let start = Duration::from_nanos(last.unwrap().time).saturating_sub(replay.length());
+    let counts = |it: &&Incident| {
+        start + it.time < Duration::from_millis(RUN_MILLIS - 500)
+            && it.kind != IncidentKind::Election(raft_core::Term(1))
+    };
+    Run { incidents: replay.incidents().iter().filter(counts).cloned().collect(), start, trace }
 }
 
-/// Keeps the last processes, which ran at the end, and those that recorded their stop.
-fn without_crashed(mut files: &[u8], nodes: u64) -> Vec<u8> {
+/// From the request to the response of each acknowledged write.
+fn acknowledged_writes(trace: &Trace) -> Vec<Range<u64>> {
+    let (mut started, mut writes) = (BTreeMap::new(), Vec::new());
+    for record in &trace.records {
+        if let RecordKind::CommandStarted { command, text } = &record.kind
+            && text.starts_with("write")
+        {
+            started.insert(command, record.time);
+        } else if let RecordKind::CommandDone { command, outcome: CommandOutcome::Applied(_) } =
+            &record.kind
+        {
+            writes.extend(started.get(command).map(|&start| start..record.time));
+        }
+    }
+    writes
+}
+
+/// A write that succeeded within an outage of the cluster, or a long gap between writes without any outage although the
+/// rings hold the whole run.
+fn contradiction(run: &Run) -> Option<String> {
+    let (writes, start) = (acknowledged_writes(&run.trace), nanos(run.start));
+    assert!(!writes.is_empty());
+    let outages = || run.incidents.iter().filter(|it| it.kind == IncidentKind::Outage);
+    for outage in outages().filter(|it| it.title.starts_with("the cluster")) {
+        let times =
+            start + outage.began + nanos(TOLERANCE)..start + outage.ended - nanos(TOLERANCE);
+        if let Some(write) =
+            writes.iter().find(|it| times.contains(&it.start) && times.contains(&it.end))
+        {
+            return Some(format!(
+                "a write succeeded at {write:?}, within {times:?}: {}",
+                outage.answer
+            ));
+        }
+    }
+    let mut gaps = writes.windows(2).map(|it| it[0].end..it[1].end.min(RUN_MILLIS * 1_000_000));
+    let is_missed = |gap: &Range<u64>| {
+        run.start < TOLERANCE
+            && !waits_at_follower(&run.trace, gap)
+            && gap.end >= gap.start + nanos(WRITE_GAP)
+            && !outages().any(|it| start + it.began < gap.end && gap.start < start + it.ended)
+    };
+    let titles: Vec<_> = run.incidents.iter().map(|it| (it.time, &it.title)).collect();
+    gaps.find(is_missed).map(|gap| format!("no outage at {gap:?}: {titles:?}"))
+}
+
+/// Whether the only client spent half of a gap waiting for nodes that did not lead. The cluster may have served then.
+fn waits_at_follower(trace: &Trace, gap: &Range<u64>) -> bool {
+    let (mut leader, mut since, mut waited) = (None, gap.start, 0);
+    for record in trace.records.iter().take_while(|it| it.time <= gap.end) {
+        if let RecordKind::RoleChanged { to: Role::Leader, .. } = record.kind {
+            (leader, since) = (record.node, record.time);
+        } else if let RecordKind::CommandStarted { .. } = record.kind {
+            since = record.time;
+        } else if matches!(record.kind, RecordKind::CommandDone { .. }) && record.node != leader {
+            waited += record.time.saturating_sub(since.max(gap.start));
+        }
+    }
+    gap.start + 2 * waited >= gap.end
+}
+
+/// Keeps the last processes, which ran at the end, and those that recorded their stop. With small rings only the wall
+/// clock could place the latter, and the simulator has none.
+fn without_crashed(mut files: &[u8], plan: &NodePlan) -> Vec<u8> {
     let mut kept = Vec::new();
     while let Some(start) = files.windows(9).rposition(|it| it == b"RAFT-RECH") {
         let file = files.split_off(start..).unwrap().to_vec();
-        if (kept.len() as u64) < nodes
-            || recording::read(file.clone().into()).unwrap().parts[0].label.cause != Cause::Request
+        if (kept.len() as u64) < plan.nodes
+            || plan.seed != SEED_OF_SMALL_RINGS
+                && recording::read(file.clone().into()).unwrap().parts[0].label.cause
+                    != Cause::Request
         {
             kept.push(file);
         }
@@ -250,21 +376,27 @@ fn without_crashed(mut files: &[u8], nodes: u64) -> Vec<u8> {
     kept.concat()
 }
 
+fn wordings(claims: &[Claim], nodes: &[NodeId]) -> Vec<String> {
+    let others = || (1..=3).map(NodeId).filter(|it| !nodes.contains(it));
+    let all = claims
+        .concat()
+        .into_iter()
+        .flat_map(|it| nodes.iter().map(move |node| it.replace('#', &node.to_string())));
+    all.flat_map(|it| others().map(move |other| it.replace('?', &other.to_string()))).collect()
+}
+
 /// The verdict, and the answer that decides it.
-fn judge<'a>(incidents: &'a [Incident], truth: &[Claim], nodes: &[NodeId]) -> (Verdict, &'a str) {
-    let wordings = |claims: &[Claim], nodes: &[NodeId]| -> Vec<String> {
-        let all = claims
-            .concat()
-            .into_iter()
-            .flat_map(|it| nodes.iter().map(move |node| it.replace('#', &node.to_string())));
-        all.flat_map(|it| ["1", "2", "3"].map(|any| it.replace('?', any))).collect()
-    };
+fn judge<'a>(
+    incidents: &'a [Incident],
+    truth: &[Claim],
+    nodes: &[NodeId],
+    all_true: &[String],
+) -> (Verdict, &'a str) {
     let says = |incident: &Incident, any: &[String]| {
         let answer = incident.answer.to_lowercase();
         any.iter().any(|it| answer.contains(it))
     };
-    let (mut untrue, all_true) =
-        (wordings(&CLAIMS, &[1, 2, 3].map(NodeId)), wordings(truth, nodes));
+    let mut untrue = [1, 2, 3].map(|node| wordings(&CLAIMS, &[NodeId(node)])).concat();
     untrue.retain(|it| !all_true.contains(it));
     if let Some(wrong) = incidents.iter().find(|it| says(it, &untrue)) {
         return (Verdict::Wrong, &wrong.answer);

@@ -4,11 +4,14 @@ use std::ops::Range;
 
 use raft_core::{NodeId, Term};
 
-use super::findings::{Finding, Topic, sentences};
+use super::findings::{Finding, Named, Topic, sentences};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::silence::reason_of_step_down;
 use super::track::{Mark, Place, Track};
 use super::words::{sentence, span};
+
+/// A new cluster may take so many election timeouts to elect its first leader.
+const FIRST_ELECTION_TIMEOUTS: u64 = 5;
 
 /// All outages: the gaps between the [proofs](super::service) of service.
 pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
@@ -34,7 +37,7 @@ pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
         before: it[0].1,
         after: it[1].1,
     });
-    gaps.filter(Gap::is_outage).map(|it| it.incident()).collect()
+    gaps.filter_map(|it| it.outage(time_min)).map(|it| it.incident()).collect()
 }
 
 fn is_recorded(tracks: &[Track], node: NodeId, time: u64) -> bool {
@@ -51,24 +54,59 @@ struct Gap<'a> {
 }
 
 impl Gap<'_> {
-    /// False for the time before a cluster's first leader, for a sleep, and for a hole in the recordings.
-    fn is_outage(&self) -> bool {
-        let is_new = self.before.is_none()
-            && self.after.is_some()
-            && self
-                .tracks
-                .iter()
-                .filter(|it| it.began() < self.times.end)
-                .all(|it| it.first_term == Term(0));
-        let has_slept = self.marks().any(|it| it.1 == Mark::Woken) && self.step_down().is_none();
+    /// The part of the gap in which service was due, if it is long enough and recorded.
+    fn outage(mut self, mut time_min: u64) -> Option<Self> {
+        if self.is_before_first_leader() {
+            self.times.start = self.quorum_started()?;
+            time_min = time_min.saturating_mul(FIRST_ELECTION_TIMEOUTS);
+        } else if let Some(woken) = self.end_of_sleep() {
+            self.times.start = woken;
+        }
+        (self.times.end.saturating_sub(self.times.start) >= time_min && !self.is_hole())
+            .then_some(self)
+    }
+
+    fn is_before_first_leader(&self) -> bool {
+        let mut begun = self.tracks.iter().filter(|it| it.began() < self.times.end);
+        self.before.is_none() && self.after.is_some() && begun.all(|it| it.first_term == Term(0))
+    }
+
+    /// The first time at which a quorum of the founders is known to have started.
+    fn quorum_started(&self) -> Option<u64> {
+        let founders =
+            self.tracks.iter().find_map(|it| it.membership_at(0).filter(|it| it.size() > 0))?;
+        let started = |node| {
+            let sign = |it: &Track| {
+                if it.node == node { Some(it.began()) } else { it.next_arrival(node, 0) }
+            };
+            self.tracks.iter().filter_map(sign).min()
+        };
+        let starts = founders.members().into_iter().filter_map(started);
+        starts
+            .filter(|&time| founders.is_quorum(|node| started(node).is_some_and(|it| it <= time)))
+            .min()
+    }
+
+    /// The time from which some member stayed awake, if the group slept with a leader.
+    fn end_of_sleep(&self) -> Option<u64> {
+        let time = |(at, step): Place| self.tracks[at].time(step);
+        let mut wakes: Vec<_> =
+            self.marks().filter(|it| it.1 == Mark::Woken).map(|it| it.0).collect();
+        wakes.dedup_by_key(|it| it.0);
+        let woken = wakes.into_iter().map(time).min()?;
+        self.step_down().is_none_or(|it| time(it.0) >= woken).then_some(woken)
+    }
+
+    /// Whether the recordings tell too little about the gap.
+    fn is_hole(&self) -> bool {
         let is_continued = |node| {
             self.tracks
                 .iter()
                 .any(|it| it.node == node && !it.part.is_first && it.began() > self.middle())
         };
-        let is_hole = self.is_quorum(|node| self.is_unknown(node) && is_continued(node))
-            || self.tracks.iter().all(|it| self.is_unknown(it.node));
-        !is_new && !has_slept && !is_hole
+        let is_covered = self.tracks.iter().any(|it| it.covers(self.middle()));
+        self.is_quorum(|node| self.is_unknown(node) && (!is_covered || is_continued(node)))
+            || self.tracks.iter().all(|it| self.is_unknown(it.node))
     }
 
     fn incident(&self) -> Incident {
@@ -105,7 +143,7 @@ impl Gap<'_> {
         {
             answer += " It still had no leader when its recording ends.";
         }
-        let causes = sentences(self.findings, &self.times, "");
+        let causes = sentences(self.findings, &self.times, Named::default());
         answer += &causes;
         match self.step_down() {
             Some((place, why)) => {
@@ -122,6 +160,7 @@ impl Gap<'_> {
             None => Urgency::High,
             Some(_)
                 if self.before.is_none()
+                    && !self.is_before_first_leader()
                     && self.tracks.iter().any(|it| it.part.is_first && it.began() == 0) =>
             {
                 Urgency::Intended
@@ -156,8 +195,9 @@ impl Gap<'_> {
 
     /// Whether a node is neither recorded nor known to be down in the middle of the gap.
     fn is_unknown(&self, node: NodeId) -> bool {
-        let is_down =
-            |it: &Finding| it.is(Topic::Absence, node) && it.times.contains(&self.middle());
+        let is_down = |it: &Finding| {
+            it.is(Topic::Absence, node) && !it.is_start_unknown && it.times.contains(&self.middle())
+        };
         !is_recorded(self.tracks, node, self.middle()) && !self.findings.iter().any(is_down)
     }
 

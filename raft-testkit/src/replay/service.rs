@@ -14,9 +14,9 @@ const PROOF_INTERVAL: u64 = 10 * MILLISECOND;
 /// Adds the proofs and the slow applies to a track.
 #[derive(Debug, Default)]
 pub(super) struct Service {
-    /// An entry that is not committed, or not applied at a leader, and the step since which it waits.
+    /// The first entry that is not committed, or not applied at a leader, and the step since which it is the first.
     unfinished: Option<(LogIndex, usize)>,
-    /// The same for an entry that is ready for the state machine.
+    /// An entry that is ready for the state machine, and the step since which it waits.
     unapplied: Option<(LogIndex, usize)>,
     confirmed: Option<(Round, LogIndex)>,
 }
@@ -47,15 +47,20 @@ impl Service {
         } else {
             matches!(repeated.input(), Some(Input::Message(it)) if it.from == leader && matches!(it.body(), Body::AppendEntries(_)))
         };
-        if let Some((_, since)) = self.unfinished.filter(|it| age(it.1) >= track.outage_time()) {
+        let done = if leader == track.node { applied } else { commit };
+        let has_advanced = self.unfinished.is_some_and(|it| done >= it.0);
+        let stuck = self.unfinished.filter(|it| age(it.1) >= track.outage_time());
+        if let Some((_, since)) = stuck {
             track.proofs.truncate(track.proofs.partition_point(|it| it.0 <= since));
-        } else if has_contact
+        }
+        if (has_contact && (stuck.is_none() || has_advanced)
+            || has_advanced && leader == track.node)
             && (leader != track.node || node.term_at(commit) == Some(node.term()))
             && track.proofs.last().is_none_or(|it| age(it.0) >= PROOF_INTERVAL)
         {
             track.proofs.push((step, leader));
         }
-        wait(&mut self.unfinished, if leader == track.node { applied } else { commit }, last, step);
+        wait(&mut self.unfinished, done, last.min(LogIndex(done.0.saturating_add(1))), step);
     }
 }
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use raft_core::{NodeId, RoleCause};
 
-use super::findings::{Finding, Topic};
+use super::findings::{Evidence, Finding, Topic};
 use super::track::{
     Fate, MILLISECOND, Mark, PROMPT_TIME, Passage, PassageKind, Place, Track, fate,
 };
@@ -54,8 +54,8 @@ impl<'a> Silence<'a> {
     }
 
     /// How long it has lasted, and why. Adds the steps that show it.
-    pub(super) fn explain(&self, findings: &[Finding], evidence: &mut Vec<Place>) -> String {
-        evidence.extend(self.last_step.map(|step| (self.listener, step)));
+    pub(super) fn explain(&self, findings: &[Finding], evidence: &mut Evidence) -> String {
+        evidence.steps.extend(self.last_step.map(|step| (self.listener, step)));
         let at_least = if self.last_step.is_some() { "" } else { "at least " };
         let length = span(self.until - self.since);
         format!(
@@ -69,16 +69,17 @@ impl<'a> Silence<'a> {
     fn found(
         &self,
         findings: &[Finding],
-        evidence: &mut Vec<Place>,
+        evidence: &mut Evidence,
         wanted: impl Fn(&Finding) -> bool,
     ) -> Option<String> {
         let finding =
             findings.iter().find(|it| wanted(it) && it.overlaps(&(self.since..self.until)))?;
-        evidence.push(finding.evidence);
+        evidence.steps.push(finding.evidence);
+        evidence.named.add_finding(finding);
         Some(finding.clause())
     }
 
-    fn cause(&self, findings: &[Finding], evidence: &mut Vec<Place>) -> String {
+    fn cause(&self, findings: &[Finding], evidence: &mut Evidence) -> String {
         let (id, listener) = (self.speaker, self.tracks[self.listener].node);
         let is_away = |it: &Finding| {
             it.times.end > self.since
@@ -123,7 +124,8 @@ impl<'a> Silence<'a> {
             .or_else(|| stepped_down.map(|found| why_stepped_down(found, evidence)))
             .unwrap_or_else(|| match speaker.slow_write_at(self.until) {
                 Some((step, time)) => {
-                    evidence.push((at, step));
+                    evidence.steps.push((at, step));
+                    evidence.named.add(Topic::Disk, id);
                     format!("node {id}'s disk had been syncing for {}", span(time))
                 }
                 None => format!("node {id} sent it nothing"),
@@ -132,7 +134,7 @@ impl<'a> Silence<'a> {
 
     /// A node has not run for half of the silence. A host reports that, unless its clock stood still too. But a leader has a
     /// step with each heartbeat, so its gaps before `leads_until` count as well.
-    fn pause(&self, at: usize, leads_until: u64, evidence: &mut Vec<Place>) -> Option<String> {
+    fn pause(&self, at: usize, leads_until: u64, evidence: &mut Evidence) -> Option<String> {
         let track = &self.tracks[at];
         let reported = track.marks.iter().filter(|it| it.1 == Mark::Paused).map(|it| it.0);
         let leading =
@@ -144,7 +146,8 @@ impl<'a> Silence<'a> {
         };
         let step = reported.chain(steps).max_by_key(|&step| overlap(step))?;
         (overlap(step) * 2 > self.until - self.since).then(|| {
-            evidence.extend([(at, step - 1), (at, step)]);
+            evidence.steps.extend([(at, step - 1), (at, step)]);
+            evidence.named.add(Topic::Pause, track.node);
             // A clock that stood still catches up with each message that has waited.
             let soon = track.steps[step].local.saturating_add(CATCH_UP_TIME);
             let caught_up = track.steps.partition_point(|it| it.local <= soon) - 1;
@@ -157,7 +160,7 @@ impl<'a> Silence<'a> {
     }
 
     /// The speaker has sent messages before `sent_before` that have not arrived in time.
-    fn link(&self, at: usize, sent_before: u64, evidence: &mut Vec<Place>) -> Option<String> {
+    fn link(&self, at: usize, sent_before: u64, evidence: &mut Evidence) -> Option<String> {
         let (speaker, listener) = (&self.tracks[at], &self.tracks[self.listener]);
         // The last ones may be on their way.
         let times = self.since.saturating_sub(PROMPT_TIME)
@@ -168,7 +171,7 @@ impl<'a> Silence<'a> {
         });
         let missed: Vec<_> = missed.collect();
         let &(first, first_fate) = missed.first()?;
-        evidence.push((at, first.step));
+        evidence.steps.push((at, first.step));
         let how = match first_fate {
             Fate::Arrived(took) => format!("arrived up to {} late", span(took)),
             Fate::Lost | Fate::Unknown => "never arrived".to_owned(),
@@ -191,13 +194,16 @@ impl<'a> Silence<'a> {
                 ", and those of node {other} did not reach it either: the link between them failed"
             )
         };
+        if !verdict.is_empty() {
+            evidence.named.add(Topic::FailedLink(other), id);
+        }
         let (count, others) =
-            (counted(missed.len(), "message"), self.also_missed(speaker, sent_before));
+            (counted(missed.len(), "message"), self.also_missed(speaker, sent_before, evidence));
         Some(format!("node {id} sent {count} that {how}{verdict}{others}"))
     }
 
     /// The end of a sentence that names the other nodes which no message of the speaker has reached in the middle of the silence.
-    fn also_missed(&self, speaker: &'a Track, sent_before: u64) -> String {
+    fn also_missed(&self, speaker: &'a Track, sent_before: u64, evidence: &mut Evidence) -> String {
         let quarter = (self.until - self.since) / 4;
         let times =
             self.since + quarter..sent_before.min(self.until - quarter).max(self.since + quarter);
@@ -212,7 +218,11 @@ impl<'a> Silence<'a> {
         };
         let others =
             speaker.members.iter().filter(|&&node| node != self.tracks[self.listener].node);
-        let names: Vec<_> = others.filter(is_missed).map(|node| format!("node {node}")).collect();
+        let mut names = Vec::new();
+        for &node in others.filter(is_missed) {
+            evidence.named.add(Topic::FailedLink(node), speaker.node);
+            names.push(format!("node {node}"));
+        }
         if names.is_empty() {
             String::new()
         } else {
@@ -231,14 +241,15 @@ impl<'a> Silence<'a> {
     }
 
     /// What the listener alone shows.
-    fn not_recorded(&self, evidence: &mut Vec<Place>) -> String {
+    fn not_recorded(&self, evidence: &mut Evidence) -> String {
         let (id, listener) = (self.speaker, &self.tracks[self.listener]);
         let marks = listener
             .marks_until(self.until)
             .take_while(|&(step, _)| listener.time(step) >= self.since);
         let lost =
             marks.filter(|&(_, mark)| mark == Mark::Unreachable(id)).map(|(step, _)| step).last();
-        evidence.extend(lost.map(|step| (self.listener, step)));
+        evidence.steps.extend(lost.map(|step| (self.listener, step)));
+        evidence.named.add(Topic::Unknown, id);
         let closed = lost.map(|step| {
             format!(
                 "the connection to node {id} was closed after {}",
@@ -271,13 +282,16 @@ pub(super) fn explain_step_down(
     findings: &[Finding],
     place: Place,
     cause: RoleCause,
-    evidence: &mut Vec<Place>,
+    evidence: &mut Evidence,
 ) -> String {
     let track = &tracks[place.0];
     let (id, mut why) = (track.node, reason_of_step_down(track, place.1, cause));
-    evidence.push(place);
+    evidence.steps.push(place);
     if cause == RoleCause::StorageStalled {
-        evidence.extend(track.slow_write_at(track.time(place.1)).map(|(step, _)| (place.0, step)));
+        evidence
+            .steps
+            .extend(track.slow_write_at(track.time(place.1)).map(|(step, _)| (place.0, step)));
+        evidence.named.add(Topic::Disk, id);
     } else if cause == RoleCause::QuorumLost {
         let membership = track.membership_at(track.time(place.1));
         let others = track

@@ -18,6 +18,8 @@ pub(super) const MILLISECOND: u64 = 1_000_000;
 pub(super) const PROMPT_TIME: u64 = 250 * MILLISECOND;
 /// A host usually notes the failure of a connection within this time.
 pub(super) const NOTE_DELAY: u64 = 200 * MILLISECOND;
+/// A connection that keeps failing is noted again within this time.
+const NOTE_REPEAT_TIME: u64 = 10_000 * MILLISECOND;
 const OUTAGE_TIME_MIN: u64 = 500 * MILLISECOND;
 /// A message that has not arrived counts as lost if the recording of its receiver goes on for this long.
 const LOSS_TIME: u64 = 250 * MILLISECOND;
@@ -38,8 +40,8 @@ pub(super) struct Track {
     pub(super) marks: Vec<(usize, Mark)>,
     pub(super) campaigns: Vec<Campaign>,
     pub(super) slow_writes: Vec<SlowWrite>,
-    /// The steps, each with its leader, in which a leader heard from a quorum or a follower from its leader, while no entry
-    /// waited for as long as an outage.
+    /// The steps, each with its leader, in which a leader heard from a quorum or a follower from its leader, unless entries
+    /// waited without any progress for as long as an outage.
     pub(super) proofs: Vec<(usize, NodeId)>,
     /// The steps between which a committed entry waited long for the state machine.
     pub(super) slow_applies: Vec<Range<usize>>,
@@ -242,7 +244,8 @@ impl Track {
         later.iter().find(|it| it.peer == peer).map(|it| self.time(it.step))
     }
 
-    /// The notes of its process up to its end, with their times. Some may be from before its first step.
+    /// The notes of its process up to its end, with their times. Some may be from before its first step; those from before the
+    /// axis all have the time zero.
     pub(super) fn notes(&self) -> impl Iterator<Item = (u64, &Note)> {
         let timed = self.part.notes.iter().map(|(local, note)| {
             let step =
@@ -254,15 +257,39 @@ impl Track {
             .map(|it| (it.0.min(self.end()), it.1))
     }
 
-    /// The time, the peer and the reason of each noted failure of a kind.
+    /// The time, the peer and the reason of each noted failure of a kind, without those that ended before its first step.
     pub(super) fn connection_failures(
         &self,
         kind: ConnectionFailure,
     ) -> impl Iterator<Item = (u64, NodeId, &str)> {
-        self.notes().filter_map(move |(time, note)| {
+        self.notes().enumerate().filter_map(move |(at, (time, note))| {
             let Note::Connection { peer, failure, reason } = note else { return None };
-            (*failure == kind).then_some((time, *peer, reason.as_str()))
+            let is_old = self.part.notes[at].0.0 < self.steps[0].local;
+            (*failure == kind && (!is_old || self.still_fails(at, *peer, kind))).then_some((
+                time,
+                *peer,
+                reason.as_str(),
+            ))
         })
+    }
+
+    /// Whether the failure in the note at a position, which is older than the first step, lasts into this track.
+    fn still_fails(&self, at: usize, peer: NodeId, kind: ConnectionFailure) -> bool {
+        let first = self.steps[0].local;
+        let alike = self.part.notes[at..].iter().filter(|it| matches!(it.1, Note::Connection { peer: id, failure, .. } if (id, failure) == (peer, kind)));
+        let times: Vec<_> = alike.map(|it| it.0.0).collect();
+        let is_member =
+            self.membership_at(self.began()).is_none_or(|it| it.size() == 0 || it.contains(peer));
+        if !is_member || times.get(1).is_some_and(|&next| next < first) {
+            return false;
+        }
+        let arrival = self.received.iter().find(|it| it.peer == peer);
+        if matches!(kind, ConnectionFailure::Stopped | ConnectionFailure::PortClosed) {
+            // Two followers exchange no messages, so silence counts only after a request.
+            return arrival.is_none() && self.sent.iter().any(|it| it.peer == peer);
+        }
+        let until = arrival.map_or(u64::MAX, |it| self.steps[it.step].local);
+        times.iter().any(|it| (first.saturating_sub(NOTE_REPEAT_TIME)..until).contains(it))
     }
 
     /// The last words of the transport about a peer within these times, in parentheses after a space.

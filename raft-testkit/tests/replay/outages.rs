@@ -66,3 +66,66 @@ fn refused_connection_is_named_with_its_reason_and_its_link_is_not_blamed() {
     let all = format!("{:?}", replay.incidents());
     assert!(!all.contains("link"), "{all}");
 }
+
+#[test]
+fn notes_from_before_the_ring_are_no_current_faults() {
+    let mut nodes = Recorded::with(3, 64 << 10);
+    for (node, peer) in [(1, 2), (1, 9), (2, 3)] {
+        nodes.note(node, failed(peer, ConnectionFailure::PortClosed));
+        nodes.note(node, failed(peer, ConnectionFailure::Refused));
+        nodes.note(node, Note::Unfit("its disk is full".to_owned()));
+        nodes.note(node, Note::Fit);
+    }
+    nodes.run(40_000);
+    for recorded in [&[1][..], &[2], &[1, 2, 3]] {
+        let replay = nodes.replay(recorded);
+        assert!(replay.incidents().is_empty(), "{:?}", replay.incidents());
+    }
+}
+
+#[test]
+fn outage_after_a_sleep_starts_at_the_wake() {
+    let mut nodes = Recorded::new();
+    (1..=3).for_each(|node| nodes.at(node).is_running = false);
+    nodes.run(60_000);
+    nodes.wake(2);
+    nodes.run(30_000);
+    let outage = nodes.replay(&[2]).moment(Duration::from_secs(80)).unwrap();
+    assert_eq!((outage.kind, (outage.time.as_millis() + 500) / 1000), (IncidentKind::Outage, 62));
+}
+
+#[test]
+fn late_first_election_is_an_outage() {
+    let mut nodes = Recorded::without_leader(3, 1 << 20);
+    nodes.cut.extend([(1, 2), (2, 3), (3, 1)]);
+    nodes.run(30_000);
+    nodes.cut.clear();
+    nodes.run(5000);
+    assert_answer(&nodes.replay(&[1, 2, 3]), &["The cluster served no writes for at least 3"]);
+}
+
+#[test]
+fn slow_writes_that_keep_completing_are_no_outage() {
+    let mut nodes = Recorded::new();
+    [2, 3].into_iter().for_each(|node| nodes.at(node).is_disk_stalled = true);
+    for _ in 0..100 {
+        nodes.run(50);
+        [2, 3].into_iter().for_each(|node| nodes.complete_write(node));
+    }
+    let replay = nodes.replay(&[1, 2, 3]);
+    assert!(replay.incidents().iter().all(|it| it.kind != IncidentKind::Outage));
+}
+
+#[test]
+fn quoted_reason_hides_no_finding() {
+    let mut nodes = Recorded::new();
+    nodes.cut.extend([(1, 2), (1, 3), (2, 1), (3, 1)]);
+    nodes.run(100);
+    for node in [2, 3] {
+        let (peer, failure) = (NodeId(1), ConnectionFailure::Refused);
+        nodes.note(node, Note::Connection { peer, failure, reason: "node 3 saw an alarm".into() });
+    }
+    nodes.note(3, Note::Alarm);
+    nodes.run(4000);
+    assert_answer(&nodes.replay(&[1, 2, 3]), &["(node 3 saw an alarm)", "Node 3 saw an alarm:"]);
+}

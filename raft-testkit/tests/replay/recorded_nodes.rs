@@ -36,6 +36,14 @@ pub(super) struct Recorded {
 impl Recorded {
     /// Node 1 has led for two seconds under load. The ids are 1, 2 and `third`.
     pub(super) fn with(third: u64, ring_bytes: usize) -> Self {
+        let mut nodes = Self::without_leader(third, ring_bytes);
+        nodes.give(1, Input::Campaign);
+        nodes.run(2000);
+        assert_eq!(nodes.at(1).core.role(), RoleKind::Leader);
+        nodes
+    }
+
+    pub(super) fn without_leader(third: u64, ring_bytes: usize) -> Self {
         let ids = [1, 2, third].map(NodeId);
         let machine = |node: NodeId| {
             let identity = Identity {
@@ -63,16 +71,7 @@ impl Recorded {
                 is_clock_running: true,
             }
         };
-        let mut nodes = Self {
-            machines: ids.map(machine).into(),
-            cut: BTreeSet::new(),
-            has_load: true,
-            millis: 0,
-        };
-        nodes.give(1, Input::Campaign);
-        nodes.run(2000);
-        assert_eq!(nodes.at(1).core.role(), RoleKind::Leader);
-        nodes
+        Self { machines: ids.map(machine).into(), cut: BTreeSet::new(), has_load: true, millis: 0 }
     }
 
     pub(super) fn new() -> Self {
@@ -93,6 +92,19 @@ impl Recorded {
     pub(super) fn note(&mut self, node: u64, note: Note) {
         let machine = self.at(node);
         machine.core.note(machine.clock, note);
+    }
+
+    /// Ends the sleep of a node.
+    pub(super) fn wake(&mut self, node: u64) {
+        let machine = self.at(node);
+        machine.is_running = true;
+        machine.core.wake(machine.clock, &[]);
+    }
+
+    /// Completes the oldest write of a stalled disk.
+    pub(super) fn complete_write(&mut self, node: u64) {
+        let machine = self.at(node);
+        machine.inbox.extend(machine.writes.pop_front());
     }
 
     /// Lets a node run again, and tells it of its pause.

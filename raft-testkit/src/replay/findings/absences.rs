@@ -21,8 +21,8 @@ pub(super) fn find(tracks: &[Track]) -> Vec<Finding> {
     let closes = |failure| all.clone().flat_map(move |at| closes(tracks, at, failure));
     let restarts = all.clone().filter_map(|at| restart(tracks, at));
     for finding in closes(ConnectionFailure::Stopped)
-        .chain(restarts)
         .chain(closes(ConnectionFailure::PortClosed))
+        .chain(restarts)
     {
         if !found.iter().any(|it| it.node == finding.node && it.overlaps(&finding.times)) {
             found.push(finding);
@@ -98,10 +98,7 @@ fn closes(tracks: &[Track], at: usize, wanted: ConnectionFailure) -> impl Iterat
             it.node == id && it.covers(since) && it.covers(time.saturating_add(FLIGHT_TIME))
         };
         let until = next_sign(tracks, id, since);
-        if tracks.iter().any(runs_on)
-            || until < tracks[at].began()
-            || time < tracks[at].began() && until != u64::MAX
-        {
+        if tracks.iter().any(runs_on) || time <= tracks[at].began() && until != u64::MAX {
             return None;
         }
         let finding = |title| {
@@ -124,7 +121,7 @@ fn restart(tracks: &[Track], at: usize) -> Option<Finding> {
     let (id, began, sign) = (track.node, track.began(), last_sign(tracks, track));
     let details = match sign {
         Some(since) => format!(
-            " after up to {}, without a recording of its stop: its process was killed or crashed",
+            " after up to {}, without a recording of its stop: whether it crashed or was shut down is unknown",
             span(began - since)
         ),
         None if track.first_term > Term(0) => "; why it had stopped is unknown".to_owned(),
@@ -132,7 +129,8 @@ fn restart(tracks: &[Track], at: usize) -> Option<Finding> {
     };
     let title = format!("node {id} started again");
     let finding = Finding::new(Topic::Absence, id, sign.unwrap_or(began)..began, (at, 0), title)
-        .with(details);
+        .with(details)
+        .with_unknown_start();
     Some(if sign.is_some() { finding } else { finding.intended() })
 }
 
@@ -153,6 +151,7 @@ fn lost_data(tracks: &[Track], at: usize) -> Option<Finding> {
             (at, 0),
             format!("node {} lost its data", track.node),
         )
+        .with_unknown_start()
     })
 }
 

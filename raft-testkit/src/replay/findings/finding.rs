@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use raft_core::NodeId;
 
+use super::evidence::Named;
 use crate::replay::incident::Urgency;
 use crate::replay::track::Place;
 use crate::replay::words::sentence;
@@ -23,6 +24,8 @@ pub(in crate::replay) struct Finding {
     details: String,
     pub(in crate::replay) evidence: Place,
     pub(in crate::replay) urgency: Urgency,
+    /// Whether it may have begun at any of its times.
+    pub(in crate::replay) is_start_unknown: bool,
 }
 
 /// What a finding is about. An id is the node at the other end.
@@ -44,20 +47,16 @@ pub(in crate::replay) enum Topic {
 pub(in crate::replay) fn sentences(
     findings: &[Finding],
     times: &Range<u64>,
-    answer: &str,
+    mut told: Named,
 ) -> String {
     let mut found: Vec<_> = findings.iter().filter(|it| it.overlaps(times)).collect();
     let shared =
         |it: &Finding| it.times.end.min(times.end).saturating_sub(it.times.start.max(times.start));
     found.sort_by_key(|it| std::cmp::Reverse(shared(it)));
-    let (answer, mut named) = (answer.to_lowercase(), Vec::<&Finding>::new());
+    let mut named = Vec::new();
     for finding in found {
-        let is_told = answer.contains(&finding.title)
-            || named.iter().any(|it| it.title == finding.title)
-            // The explanation of a silence has its own words for these.
-            || matches!(finding.topic, Topic::FailedLink(_)) && answer.contains(": the link")
-            || finding.topic == Topic::Unknown && answer.contains(&format!("node {} is missing", finding.node));
-        if !is_told && named.len() < NAMED_MAX {
+        if !told.contains(finding) && named.len() < NAMED_MAX {
+            told.add_finding(finding);
             named.push(finding);
         }
     }
@@ -81,11 +80,16 @@ impl Finding {
             details: String::new(),
             evidence,
             urgency: Urgency::Usual,
+            is_start_unknown: false,
         }
     }
 
     pub(super) fn with(self, details: String) -> Self {
         Self { details, ..self }
+    }
+
+    pub(super) fn with_unknown_start(self) -> Self {
+        Self { is_start_unknown: true, ..self }
     }
 
     pub(super) fn intended(self) -> Self {

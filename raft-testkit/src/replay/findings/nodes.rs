@@ -56,11 +56,11 @@ pub(super) fn find(track: &Track, at: usize) -> Vec<Finding> {
     for (times, details) in series(track, track.slow_applies.iter().cloned()) {
         add(Topic::Other, times, "'s state machine kept committed entries waiting", details);
     }
-    for (time, note) in track.notes() {
+    for (position, (time, note)) in track.notes().enumerate() {
         if let Note::Unfit(reason) = note {
-            let ends =
-                |it: &(u64, &Note)| it.0 > time && matches!(it.1, Note::Fit | Note::Unfit(_));
-            let until = track.notes().find(ends).map_or_else(|| track.end(), |it| it.0);
+            let ends = |it: &(u64, &Note)| matches!(it.1, Note::Fit | Note::Unfit(_));
+            let until =
+                track.notes().skip(position + 1).find(ends).map_or_else(|| track.end(), |it| it.0);
             if until > track.began() {
                 add(Topic::Other, time..until, &format!(" reported that {reason}"), String::new());
             }
