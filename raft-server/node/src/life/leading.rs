@@ -1,6 +1,7 @@
 //! What a leader writes to the record: the identity, that the history is established, and agreements.
 
 use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
 
 use raft_core::{MembershipChange, Node, NodeId, Record, RecordError, Term, Timestamp};
 
@@ -18,6 +19,8 @@ const TARGET: &str = "raft_server::node::life";
 /// and so many heartbeats for one that has not.
 const PATIENCE: u32 = 2;
 
+const UPGRADE_QUESTION_INTERVAL: Duration = Duration::from_secs(10);
+
 /// One term of a leader.
 #[derive(Debug)]
 pub(super) struct Leading {
@@ -33,7 +36,7 @@ pub(super) struct Leading {
 
 /// What a leader does next.
 pub(super) enum Duty {
-    /// These members are to introduce themselves again: one may have returned to an earlier release.
+    /// These members are to introduce themselves again: one may run another release by now.
     Ask(Vec<NodeId>),
     Propose(MembershipChange),
 }
@@ -72,7 +75,8 @@ impl Leading {
             .is_some_and(|it| it.is_established == own.description.is_established)
             && view.raised(false).next().is_none()
         {
-            return None;
+            let outdated = view.perhaps_upgraded();
+            return (!outdated.is_empty()).then_some(Duty::Ask(outdated));
         }
         let is_ready = core.term_at(core.commit_index()) == Some(self.term)
             && own.in_force.0 <= core.commit_index();
@@ -163,6 +167,28 @@ impl<'a> View<'a> {
             && peer.is_some_and(|peer| {
                 self.now.since(peer.heard_at) <= self.core.election_timeout_min()
             })
+    }
+
+    /// The members that held back an agreement when they were last heard, a while ago. An upgraded member introduces
+    /// itself, but that message may be lost.
+    fn perhaps_upgraded(self) -> Vec<NodeId> {
+        let own = &self.own.description.supports;
+        let is_agreed = |(name, version): &(String, u64)| {
+            self.own.agreements.get(name).is_some_and(|it| it.version >= *version)
+        };
+        if own.iter().all(is_agreed) {
+            return Vec::new();
+        }
+        let is_due = |peer: &Peer| {
+            let last = peer.asked_at.unwrap_or_default().max(peer.heard_at);
+            self.now.since(last) >= UPGRADE_QUESTION_INTERVAL
+                && peer.introduced().is_some_and(|(it, _)| {
+                    own.iter().any(|(name, version)| {
+                        !it.sender.supports.iter().any(|it| it.0 == *name && it.1 >= *version)
+                    })
+                })
+        };
+        self.members().filter(|(_, peer)| peer.is_some_and(is_due)).map(|it| it.0).collect()
     }
 
     /// The versions that all members have stated, and that are higher than the agreed ones. A founder that is absent is not
