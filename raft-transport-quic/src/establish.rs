@@ -137,10 +137,13 @@ async fn watch_close(
     let is_verified = shared.config.peer_rules != PeerRules::Unauthenticated;
     let (reason, refusal, failure) = tokio::select! {
         close = quic.closed() => (describe_close(&close), refusal_in(&close), failure_in(&close)),
-        () = peer_end::ended(&shared.config.network, &shared.routes, quic, &peer_connection.reads) => {
-            // There is no process that receives this close.
-            quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
-            (PORT_CLOSED.to_owned(), None, ConnectionFailure::PortClosed)
+        end = peer_end::ended(&shared.config.network, &shared.routes, quic, &peer_connection.reads) => {
+            // Without a text: a peer that receives it after all must not take it for a shutdown.
+            quic.close(CloseCode::Shutdown.into(), b"");
+            match end {
+                peer_end::End::PortClosed => (PORT_CLOSED.to_owned(), None, ConnectionFailure::PortClosed),
+                peer_end::End::Silence => ("it responds to no ping".to_owned(), None, ConnectionFailure::Other),
+            }
         }
         reason = renewed_peer::until_refused(&shared, &peer, quic, validated), if is_verified => {
             quic.close(CloseCode::Certificate.into(), reason.as_bytes());

@@ -19,9 +19,21 @@ const PINGS_MAX: u32 = 25;
 /// The pause between two looks at the path of a connection: quinn does not report a change.
 const PATH_PAUSE: Duration = Duration::from_millis(250);
 
+/// Why a peer counts as ended.
+pub(crate) enum End {
+    PortClosed,
+    /// It responds to no ping after a sign that proves nothing. The network may be at fault.
+    Silence,
+}
+
 /// Returns once the process at the other side of a connection has ended, if the system there reports it: by
 /// closing the TCP stream, or in response to a probe of the UDP port.
-pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connection, reads: &Reads) {
+pub(crate) async fn ended(
+    network: &UdpNetwork,
+    routes: &Routes,
+    quic: &Connection,
+    reads: &Reads,
+) -> End {
     let packets = || quic.stats().udp_rx.datagrams;
     let mut window_bytes = RECEIVE_WINDOW_BYTES;
     // quinn sends no pings on request. But it informs the peer that the window is larger, and the peer has to
@@ -31,11 +43,11 @@ pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connecti
         quic.set_receive_window(VarInt::from_u32(window_bytes));
     };
     if !routes.has_fallback() {
-        if !ended_at_port(network, quic, reads, ping).await {
-            // The idle timeout remains.
-            pending::<()>().await;
-        }
-        return;
+        // Otherwise the idle timeout remains.
+        let Some(end) = ended_at_port(network, quic, reads, ping).await else {
+            return pending().await;
+        };
+        return end;
     }
     let path = || (quic.remote_address(), routes.is_over_tcp(quic));
     loop {
@@ -45,34 +57,34 @@ pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connecti
                 sleep(PATH_PAUSE).await;
             }
         };
-        let has_ended = if is_over_tcp {
+        let end = if is_over_tcp {
             changed.await;
             // A peer that runs has returned to UDP, or soon has another stream.
-            !responds_to_one(quic.rtt(), &mut ping, packets).await
+            (!responds_to_one(quic.rtt(), &mut ping, packets).await).then_some(End::Silence)
         } else {
             // The watch of the port wakes this task with each message or pause, so that the path needs no timer.
             let is_changed =
                 poll_fn(|_| if path() == watched { Poll::Pending } else { Poll::Ready(()) });
             let at_port = async {
-                let has_ended = ended_at_port(network, quic, reads, &mut ping).await;
-                if !has_ended {
+                let end = ended_at_port(network, quic, reads, &mut ping).await;
+                if end.is_none() {
                     changed.await;
                 }
-                has_ended
+                end
             };
             tokio::select! {
                 biased;
-                () = is_changed => false,
-                has_ended = at_port => has_ended && path() == watched,
+                () = is_changed => None,
+                end = at_port => end.filter(|_| path() == watched),
             }
         };
-        if has_ended {
-            return;
+        if let Some(end) = end {
+            return end;
         }
     }
 }
 
-/// Returns true once the UDP port of the other side is reported as closed, and false if such reports show nothing.
+/// Returns once the UDP port of the other side is reported as closed, with `None` if such reports show nothing.
 ///
 /// A report alone does not show that the process has ended: when a firewall or a translation of addresses is restarted,
 /// a port may be reported as closed while the connection works. The peer has to be silent, too.
@@ -81,16 +93,17 @@ async fn ended_at_port(
     quic: &Connection,
     reads: &Reads,
     mut ping: impl FnMut(),
-) -> bool {
+) -> Option<End> {
     let mut port = PortWatch::new(network, quic.remote_address());
     let packets = || quic.stats().udp_rx.datagrams;
     loop {
         if !port.is_reliable().await {
-            return !responds_to_one(quic.rtt(), &mut ping, packets).await;
+            return (!responds_to_one(quic.rtt(), &mut ping, packets).await)
+                .then_some(End::Silence);
         }
         port.closed_with(|| reads.count(), reads).await;
         if !PortWatch::responds(quic.rtt(), &mut ping, packets).await {
-            return true;
+            return Some(End::PortClosed);
         }
     }
 }
