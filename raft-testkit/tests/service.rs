@@ -140,6 +140,18 @@ fn run_that_never_returns_is_reported() {
 }
 
 #[test]
+fn removed_node_returns_although_the_leader_is_paused() {
+    let test = sums().leader_task(async |sums| {
+        loop {
+            let leading = sums.node().leading().await?;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            let _ = sums.propose_in_term(leading.term(), &(0, 0)).await;
+        }
+    });
+    test.repeat("seed 0 nodes 3\n3883 ms node 1 remove 500\n7340 ms node 3 isolate-leader 2000\n8976 ms node 1 pause-task 2000");
+}
+
+#[test]
 fn model_is_the_specification() {
     sums().model(Sums::<100>::default).run();
     let failure = sums().model(Sums::<90>::default).search().unwrap_err();

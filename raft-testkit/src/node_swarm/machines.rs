@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
+use raft_core::ports::ConnectionFailure;
 use raft_server_node::{NodeTask, NodeThread, SnapshotOptions};
 use raft_storage::MemLogStore;
 use tokio::time::sleep;
@@ -85,7 +86,7 @@ impl Machines {
     pub(super) fn crash(&self, node: NodeId) {
         self.get(node).crash();
         self.observers.with(node).for_each(|observer| observer.on_crashed(node));
-        self.network.leave(node);
+        self.network.leave(node, ConnectionFailure::PortClosed);
     }
 
     /// From now on the network is good, and the clocks have the right rate.

@@ -131,11 +131,17 @@ impl Operator {
 
     /// Returns when the node votes, which may have been removed before.
     pub(super) async fn make_voter(&self, node: NodeId) {
-        self.change_until(self.addition(node).await, |membership| membership.contains(node)).await;
-        self.change_until(promotion(node), |membership| {
-            membership.voters.contains(&node) && membership.outgoing.is_empty()
-        })
-        .await;
+        let mut is_member = false;
+        // A leader that is paused or deposed shows an old membership, in which the node may be a member.
+        while !is_member {
+            self.change_until(self.addition(node).await, |membership| membership.contains(node))
+                .await;
+            self.change_until(promotion(node), |membership| {
+                is_member = membership.contains(node);
+                !is_member || (membership.voters.contains(&node) && membership.outgoing.is_empty())
+            })
+            .await;
+        }
     }
 
     /// Whether every node is a voter, also for each later leader.
@@ -157,7 +163,7 @@ impl Operator {
     pub(super) async fn change_until(
         &self,
         change: MembershipChange,
-        is_made: impl Fn(&Membership) -> bool,
+        mut is_made: impl FnMut(&Membership) -> bool,
     ) {
         loop {
             if let Some(leader) = self.nodes.leader_handle() {

@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, SnapshotOffer, SnapshotOutcome, SnapshotTransfer};
+use raft_core::ports::{
+    ConnectionFailure, Inbox, SnapshotOffer, SnapshotOutcome, SnapshotTransfer,
+};
 use raft_core::{LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -194,7 +196,15 @@ impl Network {
     }
 
     /// The process has ended.
-    pub(super) fn leave(&self, node: NodeId) {
+    pub(super) fn leave(&self, node: NodeId, how: ConnectionFailure) {
+        // As with QUIC, a connected peer gets a close, or a report of the closed port. Only its recording shows that.
+        let peers = self.state().endpoints.peers_of(node);
+        for peer in peers {
+            if self.start_of(peer).is_some_and(|start| self.connected(node, peer, start)) {
+                self.inbox(peer)
+                    .inspect(|it| it.connection_failed(node, how, "its process has ended"));
+            }
+        }
         let others: Vec<NodeId> = {
             let mut state = self.state();
             state.endpoints.leave(node);

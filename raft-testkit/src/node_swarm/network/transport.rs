@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
+use raft_core::ports::{ConnectionFailure, Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
 use raft_core::{Incarnation, NodeId};
 use tokio::sync::watch;
 
@@ -81,7 +81,14 @@ impl Joined {
     /// Leaves the network, unless this process has left it. The transfers that it receives end.
     fn leave(&self) {
         if self.network.start_of(self.node) == Some(self.start) {
-            self.network.leave(self.node);
+            self.network.leave(
+                self.node,
+                if self.machine.is_down() {
+                    ConnectionFailure::PortClosed
+                } else {
+                    ConnectionFailure::Stopped
+                },
+            );
         }
     }
 

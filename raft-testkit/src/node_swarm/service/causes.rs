@@ -14,7 +14,7 @@ const REPETITIONS: usize = 32;
 const POSITIONS_MAX: usize = 20;
 
 pub(super) const NONDETERMINISM: &str = "nondeterminism. Look for the order of a `HashMap` or `HashSet`, a random number, \
-    the clock, or a global variable; `check_clock` tells which.";
+    the clock, or a global variable.";
 
 struct Experiments<'a> {
     subject: &'a Subject,

@@ -14,6 +14,8 @@ struct Reference<'a> {
     machine: Standalone,
     /// Of the last entry.
     output: Bytes,
+    /// The queries whose answers a migration must keep.
+    kept: Vec<Bytes>,
 }
 
 pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
@@ -23,7 +25,12 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     let is_too_new = |seen: &Seen| matches!((seen, &old), (Seen::Result(Request::Query(it), Err(_)), Some(old)) if (old.query.debug)(it).is_none());
     let failed = |call| move |error: String| Finding::of_machine(call, &error, Moment::NEVER);
     let open = || Standalone::open(&*subject.new).map_err(failed("opening it"));
-    let mut reference = Reference { types: &subject.types, machine: open()?, output: Bytes::new() };
+    let is_kept = |query: &Bytes| {
+        subject.migration_keeps_answers && old.is_some_and(|it| (it.query.debug)(query).is_some())
+    };
+    let kept = ledger.probes().into_iter().filter(is_kept).collect();
+    let mut reference =
+        Reference { types: &subject.types, machine: open()?, output: Bytes::new(), kept };
     let mut observations: Vec<_> =
         ledger.observations.iter().filter(|it| !is_too_new(&it.seen)).collect();
     observations.sort_by_key(|it| it.index);
@@ -52,17 +59,36 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     let state = reference.machine.capture().map_err(failed("taking a snapshot"))?;
     let mut restored = open()?;
     restored.restore(reference.machine.last(), state).map_err(failed("restoring a snapshot"))?;
-    let mut on_disk =
-        [reference.machine, restored].into_iter().filter(|_| subject.new.is_on_disk());
-    on_disk.try_for_each(|it| it.check_files_of_node()).map_err(failed("its directory"))
+    if !subject.new.is_on_disk() {
+        return Ok(());
+    }
+    [&reference.machine, &restored]
+        .into_iter()
+        .try_for_each(Standalone::check_files_of_node)
+        .map_err(failed("its directory"))?;
+    restored.check_truncated_restore(&*subject.new).map_err(failed("restoring a snapshot"))
 }
 
 impl Reference<'_> {
     fn execute(&mut self, entry: &Entry) -> Result<(), Finding> {
+        let kept =
+            if entry.command.is_none() && !entry.at.time.is_zero() { &self.kept[..] } else { &[] };
+        let earlier: Vec<_> = kept.iter().map(|query| self.machine.answer(query)).collect();
         self.output = self.machine.execute(entry.id, entry.command.as_ref()).map_err(|error| {
             Finding::of_machine(&entry.show(self.types), &error, entry.at)
                 .because("a command that fails stops every node. Return a rejection as an output.")
         })?;
+        for (query, before) in kept.iter().zip(earlier).filter(|(_, before)| before.is_ok()) {
+            let after = self.machine.answer(query);
+            if !self.types.answer.agree(&before, &after) {
+                let ([before, after], query) =
+                    (self.types.answer.contrast(&before, &after), self.types.query.show(query));
+                let observed = format!(
+                    "query {query} returns\n  {before} before the switch, and\n  {after} after it"
+                );
+                return Err(Finding::new(Broken::Migration, observed, entry.at).because("the migration loses or alters data. If that is intended, call `migration_changes_answers`."));
+            }
+        }
         Ok(())
     }
 

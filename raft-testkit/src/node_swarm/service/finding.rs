@@ -23,6 +23,7 @@ pub(super) enum Broken {
     Digests,
     Machine,
     Encoding,
+    Migration,
     Linearizability,
     Undecided,
     Fencing,
@@ -69,6 +70,7 @@ impl fmt::Display for Broken {
             Self::Invariant(name) => return write!(f, "the invariant \"{name}\" does not hold"),
             Self::Run(rule) => return write!(f, "the rule \"{rule}\" is violated"),
             Self::Hung => "a run does not end",
+            Self::Migration => "the migration changes an answer",
             Self::Coverage => "a part of the test checks nothing",
         })
     }

@@ -43,7 +43,8 @@ pub(super) fn on_proposal(command: &[u8]) {
             Caller::Client(call) => Proposer::Client(*call),
             Caller::Task { node, machine, is_for_leader } => {
                 if let Some(time) = ledger.task_pause.take() {
-                    let machine = Arc::clone(machine);
+                    ledger.note(format!("node {} is paused while its task proposes", node.identity().node));
+let machine = Arc::clone(machine);
                     machine.pause();
                     tokio::spawn(async move {
                         tokio::time::sleep(time).await;

@@ -5,7 +5,7 @@ use std::fmt;
 use super::causes::{NONDETERMINISM, of_difference};
 use super::finding::{Broken, Cause};
 use super::history::{History, Origin};
-use super::ledger::{Moment, Seen};
+use super::ledger::{Entry, Moment, Seen};
 use super::run::run;
 use super::shrink::Case;
 use super::subject::Subject;
@@ -120,13 +120,17 @@ fn events(subject: &Subject, Case { ledger, finding, .. }: &Case) -> Vec<String>
             ));
         }
     }
-    // With the built-in client, an entry is left over only because replicas differ.
-    let is_shown = |origin| {
-        origin == Origin::Cluster || (origin == Origin::Surplus && subject.propose.is_some())
+    // Other entries are left over only because replicas differ.
+    let is_shown = |entry: &Entry| {
+        entry
+            .command
+            .as_ref()
+            .is_none_or(|command| ledger.proposals.iter().any(|it| it.command == command))
     };
     // A periodic task would hide everything else.
-    let own =
-        history.entries.iter().filter(|(it, origin)| is_shown(*origin) && it.at <= finding.at);
+    let own = history.entries.iter().filter(|(it, origin)| {
+        !matches!(origin, Origin::Call(_)) && is_shown(it) && it.at <= finding.at
+    });
     for (entry, origin) in own.rev().take(4) {
         let Some(output) = entry.output.as_ref().map(|it| types.output.show(it)) else {
             events.push((entry.at, format!("{}, entry {}", entry.show(types), entry.id.index)));

@@ -278,8 +278,12 @@ impl Run {
     }
 
     async fn on_stuck(&self) {
+        let explanation = async { Some(self.nodes.leader_handle()?.explain().await.to_string()) };
+        let explanation = timeout(PAUSE, explanation).await.ok().flatten().unwrap_or_default();
         let states =
             timeout(PAUSE, states(&*self.nodes)).await.unwrap_or_default().replace("; ", "\n");
+        let states = format!("{states}\n{explanation}");
+
         let Deployment { ledger, subject, .. } = &*self.deployment;
         let ledger = ledger.lock();
         let waiting = ledger.calls.iter().find(|call| call.ended == Moment::NEVER);

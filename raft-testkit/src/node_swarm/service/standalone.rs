@@ -72,6 +72,17 @@ impl Standalone {
     })
     }
 
+    /// Another machine must refuse half of this one's snapshot.
+    pub(super) fn check_truncated_restore(&mut self, release: &dyn Release) -> Result<(), String> {
+        let mut state = caught(|| self.machine.capture()?.read_to_end(usize::MAX))?;
+        state.truncate(state.len() / 2);
+        let is_refused =
+            Self::open(release)?.restore(self.last, Box::new(Bytes::from(state))).is_err();
+        is_refused
+            .then_some(())
+            .ok_or_else(|| "it accepts half of one: pass on the errors of reading".into())
+    }
+
     pub(super) const fn last(&self) -> LogId {
         self.last
     }

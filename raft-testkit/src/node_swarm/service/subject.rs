@@ -28,6 +28,7 @@ pub(super) struct Subject {
     pub(super) new: Arc<dyn Release>,
     /// What the nodes begin with, if they are upgraded.
     pub(super) old: Option<Arc<dyn Release>>,
+    pub(super) migration_keeps_answers: bool,
     pub(super) generator: Arc<dyn Generator>,
     /// In each run.
     pub(super) requests: usize,
@@ -58,6 +59,7 @@ impl Subject {
             old,
             generator,
             requests: 60,
+            migration_keeps_answers: true,
             run_time_max: Duration::from_secs(120),
             setup,
             model,

@@ -12,6 +12,7 @@ use raft_server_node::typed::{RequestTypes, TypedHandle, TypedMachine, Versioned
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::causes::NONDETERMINISM;
 use super::endpoints::Endpoints;
 use super::generator::{Closure, Generator};
 use super::invariants::{self, Answer, Command, Output, Query, State};
@@ -86,6 +87,12 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
             Ok(machine)
         });
         self.subject.old = Some(Arc::new(open));
+        self
+    }
+
+    /// Permits the migration to change the answer to a query that both versions have.
+    pub const fn migration_changes_answers(mut self) -> Self {
+        self.subject.migration_keeps_answers = false;
         self
     }
 
@@ -245,11 +252,7 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
     /// With a report, if their results differ or the check cannot be made.
     #[track_caller]
     pub fn check_clock(&self) -> &Self {
-        passed(real_process::check_clock(&InProcesses {
-            open: &self.open,
-            subject: &self.subject,
-        }));
-        self
+        self.check_in_processes(real_process::check_clock)
     }
 
     /// Opens a state machine on what a power failure after each of its system calls can leave
@@ -259,10 +262,24 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
     /// With a report, if data is lost or the check cannot be made.
     #[track_caller]
     pub fn check_syncs(&self) -> &Self {
-        passed(real_process::check_syncs(&InProcesses {
-            open: &self.open,
-            subject: &self.subject,
-        }));
+        self.check_in_processes(real_process::check_syncs)
+    }
+
+    #[track_caller]
+    fn check_in_processes<T>(
+        &self,
+        check: fn(&dyn real_process::Subject) -> Result<T, real_process::Finding>,
+    ) -> &Self {
+        if let Err(finding) = check(&InProcesses { open: &self.open, subject: &self.subject }) {
+            // Many mistakes fail these checks, too. A simulation that repeats one explains it better.
+            let simulated = runner::search(&self.subject, &(0..10)).err();
+            match simulated
+                .filter(|it| it.cause.as_ref().is_some_and(|it| !it.starts_with(NONDETERMINISM)))
+            {
+                Some(failure) => panic!("{failure}"),
+                None => panic!("{finding}"),
+            }
+        }
         self
     }
 

@@ -71,7 +71,7 @@ fn missing_sync_is_found() {
     let test = missing_sync::test::database();
     assert!(report_of(|| test.check_syncs()).starts_with("missing sync: data.sqlite-wal"));
     let other = merging_restore::test::database();
-    assert!(report_of(|| other.check_syncs()).contains("a restore keeps old state"));
+    assert!(report_of(|| other.check_syncs()).contains("restore keeps old state"));
 }
 
 #[test]
@@ -96,6 +96,12 @@ fn restore_that_keeps_old_state_is_found() {
 #[test]
 fn restore_that_removes_files_of_the_node_is_found() {
     assert_found(&clearing_restore::test::database(), "belongs to the node");
+}
+
+/// In this run the introduction of an upgraded member is lost on its way to the next leader.
+#[test]
+fn leader_asks_again_for_the_version_of_a_member() {
+    crate::service::tests::upgrade().seeds(322..323).run();
 }
 
 /// The deployed program has both versions, and the next one only the second.
@@ -178,6 +184,30 @@ fn unfenced_work_of_a_leader_is_found() {
 fn changed_meaning_of_an_old_command_is_found() {
     let test = changed_meaning::test::queue().upgrade_from(|_| Ok(InMemory(Queue::default())));
     assert_found(&test, "the meaning of an old command");
+}
+
+#[test]
+fn migration_that_loses_data_is_found() {
+    use lossy_migration::v1 as v2;
+
+    let test = ServiceTest::new(
+        |_| Ok(Upgrade::<_, v2::Queue>::new(Queue::default())),
+        |random| {
+            if random.one_in(2) {
+                Request::Query(v2::Query::Waiting)
+            } else {
+                Request::Command(Command::Add("job".into()))
+            }
+        },
+    );
+    let test = test.upgrade_from(|_| Ok(InMemory(Queue::default()))).seeds(0..3);
+    assert_found(&test, "the migration loses or alters data");
+    test.migration_changes_answers().run();
+}
+
+#[test]
+fn restore_that_ignores_an_error_is_found() {
+    assert_found(&swallowed_error::test::database(), "it accepts half of one");
 }
 
 #[test]
