@@ -1,5 +1,6 @@
 //! Something unusual in a recording, with its cause in plain words.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use raft_core::{NodeId, Term};
@@ -23,6 +24,8 @@ pub struct Incident {
     pub(super) began: u64,
     /// The end of an outage or a fault, whose `time` is its start.
     pub(super) ended: u64,
+    /// The times without service of an outage. Brief progress separates them.
+    pub(super) gaps: Vec<Range<u64>>,
     /// The steps that show the cause.
     pub(super) evidence: Vec<Place>,
     /// The faults that the explanation of its cause names.
@@ -79,6 +82,7 @@ impl Incident {
             answer,
             began: time,
             ended: time,
+            gaps: Vec::new(),
             evidence: Vec::new(),
             named: Named::default(),
             urgency: if kind >= IncidentKind::Failure { Urgency::High } else { Urgency::Usual },

@@ -7,7 +7,7 @@ use super::findings::{self, Evidence, Finding, Topic};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::outages::outages;
 use super::repeat::Ending;
-use super::track::{Campaign, MILLISECOND, Mark, Track};
+use super::track::{Campaign, MILLISECOND, Mark, SlowWrite, Track};
 use super::words::{nanos, seconds, sentence, span};
 
 /// A write that takes this long is an incident.
@@ -35,7 +35,9 @@ pub(super) fn find(tracks: &[Track]) -> Vec<Incident> {
         incidents.extend(
             track.campaigns.iter().filter(is_in_vain).map(|it| in_vain(tracks, &findings, at, it)),
         );
-        incidents.extend(stalls(track, at).chain(pauses(track, at)).chain(ending(track, at)));
+        incidents.extend(
+            stalls(track, at).into_iter().chain(pauses(track, at)).chain(ending(track, at)),
+        );
     }
     let others: Vec<_> =
         findings.iter().filter_map(|it| disturbance(tracks, it, &incidents)).collect();
@@ -81,7 +83,8 @@ fn add_context(
         times.start =
             incident.evidence.iter().map(|it| tracks[it.0].time(it.1)).fold(times.start, u64::min);
     }
-    if let Some(outage) = outages.iter().find(|it| it.began <= time && time <= it.ended) {
+    let contains = |it: &&Incident| it.gaps.iter().any(|gap| (gap.start..=gap.end).contains(&time));
+    if let Some(outage) = outages.iter().find(contains) {
         times.start = times.start.min(outage.began);
         incident.answer += &format!(" {}", sentence(&outage.title));
         if outage.urgency == Urgency::Routine && incident.kind == IncidentKind::Campaign {
@@ -120,21 +123,29 @@ fn in_vain(tracks: &[Track], findings: &[Finding], at: usize, campaign: &Campaig
     Incident { urgency, named: evidence.named, ..incident.since(began, evidence.steps) }
 }
 
-fn stalls(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
-    track.slow_writes.iter().filter_map(move |write| {
-        let (id, began) = (track.node, track.time(write.began));
-        let ended = write.ended.map_or_else(|| track.end(), |step| track.time(step));
-        let at_least = if write.ended.is_some() { "" } else { "at least " };
-        let length = format!("{at_least}{}", span(ended - began));
-        (ended - began >= STALL_TIME).then(|| {
-            let title = format!("the disk of node {id} stalled for {length}");
-            let answer =
-                format!("Node {id}'s disk had been syncing for {length}, without progress.");
-            Incident::new(IncidentKind::Stall, ended, title, answer)
-                .naming(Topic::Disk, id)
-                .since(began, vec![(at, write.began)])
-        })
-    })
+/// One incident for each series of stalls.
+fn stalls(track: &Track, at: usize) -> Vec<Incident> {
+    let began = |it: &SlowWrite| track.time(it.began);
+    let ended = |it: &SlowWrite| it.ended.map_or_else(|| track.end(), |step| track.time(step));
+    let mut writes = track.slow_writes.clone();
+    writes.retain(|it| ended(it) - began(it) >= STALL_TIME);
+    let incident = |series: &[SlowWrite]| {
+        let (id, first, last) = (track.node, &series[0], &series[series.len() - 1]);
+        let at_least = if last.ended.is_some() { "" } else { "at least " };
+        let mut length = format!("{at_least}{}", span(ended(last) - began(first)));
+        if series.len() > 1 {
+            let longest = series.iter().map(|it| ended(it) - began(it)).max().unwrap_or(0);
+            length = format!("up to {}, {} times in {length}", span(longest), series.len());
+        }
+        let title = format!("the disk of node {id} stalled for {length}");
+        let progress = if series.len() == 1 { ", without progress" } else { "" };
+        let answer = format!("Node {id}'s disk had been syncing for {length}{progress}.");
+        Incident::new(IncidentKind::Stall, ended(last), title, answer)
+            .naming(Topic::Disk, id)
+            .since(began(first), vec![(at, first.began)])
+    };
+    let series = writes.chunk_by(|one, next| began(next).saturating_sub(ended(one)) < STALL_TIME);
+    series.map(incident).collect()
 }
 
 fn pauses(track: &Track, at: usize) -> impl Iterator<Item = Incident> {

@@ -121,7 +121,7 @@ struct Run {
 
 #[test]
 fn most_injected_faults_are_named_and_none_wrongly() {
-    assert!(named_faults(SEED) >= 55);
+    assert!(named_faults(SEED) >= 58);
 }
 
 #[test]
@@ -321,9 +321,9 @@ fn contradiction(run: &Run) -> Option<String> {
     let (writes, start) = (acknowledged_writes(&run.trace), nanos(run.start));
     assert!(!writes.is_empty());
     let outages = || run.incidents.iter().filter(|it| it.kind == IncidentKind::Outage);
-    for outage in outages().filter(|it| it.title.starts_with("the cluster")) {
-        let times =
-            start + outage.began + nanos(TOLERANCE)..start + outage.ended - nanos(TOLERANCE);
+    let of_cluster = outages().filter(|it| it.title.starts_with("the cluster"));
+    for (outage, gap) in of_cluster.flat_map(|it| it.gaps.iter().map(move |gap| (it, gap))) {
+        let times = start + gap.start + nanos(TOLERANCE)..start + gap.end - nanos(TOLERANCE);
         if let Some(write) =
             writes.iter().find(|it| times.contains(&it.start) && times.contains(&it.end))
         {

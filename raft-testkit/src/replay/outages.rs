@@ -7,11 +7,13 @@ use raft_core::{NodeId, Term};
 use super::findings::{Finding, Named, Topic, sentences};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::silence::reason_of_step_down;
-use super::track::{Mark, Place, Track};
+use super::track::{Mark, Place, Step, Track};
 use super::words::{sentence, span};
 
 /// A new cluster may take so many election timeouts to elect its first leader.
 const FIRST_ELECTION_TIMEOUTS: u64 = 5;
+/// So many gaps with only brief progress between them are one outage.
+const SERIES_MIN: usize = 3;
 
 /// All outages: the gaps between the [proofs](super::service) of service.
 pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
@@ -21,9 +23,16 @@ pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
         let counts = |&&(step, leader): &&(usize, NodeId)| {
             leader == track.node || !is_recorded(tracks, leader, track.time(step))
         };
-        proofs.extend(
-            track.proofs.iter().filter(counts).map(|it| (track.time(it.0), Some((at, it.0)))),
-        );
+        let low: Vec<_> = findings.iter().filter(|it| it.is(Topic::LowSpace, track.node)).collect();
+        let mut commit = track.steps[0].commit;
+        for &(step, leader) in track.proofs.iter().filter(counts) {
+            let Step { time, commit: reached, .. } = track.steps[step];
+            // A leader that refuses writes still hears from its quorum.
+            let may_refuse = leader == track.node && low.iter().any(|it| it.times.contains(&time));
+            if std::mem::replace(&mut commit, reached) < reached || !may_refuse {
+                proofs.push((time, Some((at, step))));
+            }
+        }
     }
     proofs.sort_unstable();
     // Not the time of a label: a group that sleeps makes no steps.
@@ -37,7 +46,15 @@ pub(super) fn outages(tracks: &[Track], findings: &[Finding]) -> Vec<Incident> {
         before: it[0].1,
         after: it[1].1,
     });
-    gaps.filter_map(|it| it.outage(time_min)).map(|it| it.incident()).collect()
+    let gaps: Vec<_> = gaps.filter_map(|it| it.outage(time_min)).collect();
+    let series = gaps.chunk_by(|one, next| next.times.start - one.times.end < time_min / 2);
+    let series = series.flat_map(|it| it.chunks(if it.len() < SERIES_MIN { 1 } else { it.len() }));
+    let incident = |gaps: &[Gap<'_>]| {
+        let (first, last) = (&gaps[0], &gaps[gaps.len() - 1]);
+        let whole = Gap { times: first.times.start..last.times.end, after: last.after, ..*first };
+        whole.incident(gaps.iter().map(|it| it.times.clone()).collect())
+    };
+    series.map(incident).collect()
 }
 
 fn is_recorded(tracks: &[Track], node: NodeId, time: u64) -> bool {
@@ -56,6 +73,12 @@ struct Gap<'a> {
 impl Gap<'_> {
     /// The part of the gap in which service was due, if it is long enough and recorded.
     fn outage(mut self, mut time_min: u64) -> Option<Self> {
+        if self.before.is_some() && self.is_quorum(|node| self.is_unknown(node)) {
+            let end = self.end_of_evidence(time_min)?;
+            if self.after.is_none() {
+                self.times.end = self.times.end.min(end);
+            }
+        }
         if self.is_before_first_leader() {
             self.times.start = self.quorum_started()?;
             time_min = time_min.saturating_mul(FIRST_ELECTION_TIMEOUTS);
@@ -64,6 +87,18 @@ impl Gap<'_> {
         }
         (self.times.end.saturating_sub(self.times.start) >= time_min && !self.is_hole())
             .then_some(self)
+    }
+
+    /// The last end of the tracks that show the gap. A node that was already removed, refused or cut off while the cluster
+    /// served does not show that the service has ended.
+    fn end_of_evidence(&self, time_min: u64) -> Option<u64> {
+        let recently = self.times.start.saturating_sub(time_min)..self.times.start + 1;
+        let took_part = |track: &&Track| {
+            (recently.start..self.times.end).contains(&track.began())
+                || track.proofs.iter().any(|it| recently.contains(&track.time(it.0)))
+        };
+        let end = self.tracks.iter().filter(took_part).map(Track::end).max();
+        end.filter(|end| end.saturating_sub(self.times.start) >= time_min)
     }
 
     fn is_before_first_leader(&self) -> bool {
@@ -109,7 +144,7 @@ impl Gap<'_> {
             || self.tracks.iter().all(|it| self.is_unknown(it.node))
     }
 
-    fn incident(&self) -> Incident {
+    fn title(&self, gap_count: usize) -> String {
         let is_cut_short = |(at, _): Place| {
             self.tracks[at].stop().is_none()
                 && !self
@@ -128,11 +163,22 @@ impl Gap<'_> {
         } else {
             "the cluster"
         };
-        let title = format!(
-            "{who} served no writes for {bound}{}",
-            span(self.times.end - self.times.start)
-        );
+        let what = if gap_count == 1 { "no writes" } else { "writes only intermittently" };
+        format!("{who} served {what} for {bound}{}", span(self.times.end - self.times.start))
+    }
+
+    fn incident(&self, gaps: Vec<Range<u64>>) -> Incident {
+        let title = self.title(gaps.len());
         let (mut answer, mut evidence) = (sentence(&title), Vec::from_iter(self.before));
+        if gaps.len() > 1 {
+            let longest = span(gaps.iter().map(|it| it.end - it.start).max().unwrap_or(0));
+            answer += &format!(" Service stopped {} times, for up to {longest}.", gaps.len());
+        }
+        if let Some(id) = self.leader_without_space() {
+            answer += &format!(
+                " Node {id} led while it was below its disk reserve. The server then refuses writes that need space; the refusals themselves are not recorded."
+            );
+        }
         let is_last = |it: &&Track| it.end().saturating_add(it.outage_time()) >= self.times.end;
         if self.after.is_none()
             && self
@@ -168,7 +214,17 @@ impl Gap<'_> {
             Some(_) => Urgency::Usual,
         };
         let incident = Incident::new(IncidentKind::Outage, self.times.start, title, answer);
-        Incident { urgency, evidence, ended: self.times.end, ..incident }
+        Incident { urgency, evidence, gaps, ended: self.times.end, ..incident }
+    }
+
+    fn leader_without_space(&self) -> Option<NodeId> {
+        let time = self.middle();
+        let mut low = self
+            .findings
+            .iter()
+            .filter(|it| it.topic == Topic::LowSpace && it.times.contains(&time));
+        let leads = |track: &Track| track.covers(time) && track.leads_after(track.step_at(time));
+        low.find(|it| leads(&self.tracks[it.evidence.0])).map(|it| it.node)
     }
 
     /// The first leader that stepped down, and why.

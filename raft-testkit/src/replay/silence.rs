@@ -58,8 +58,16 @@ impl<'a> Silence<'a> {
         evidence.steps.extend(self.last_step.map(|step| (self.listener, step)));
         let at_least = if self.last_step.is_some() { "" } else { "at least " };
         let length = span(self.until - self.since);
+        let is_early = self.is_of_leader
+            && self.until - self.since < self.tracks[self.listener].election_timeout
+            && self.disconnection().is_some();
+        let early = if is_early {
+            " and the connection was lost, which shortens the election timeout"
+        } else {
+            ""
+        };
         format!(
-            "nothing arrived from node {} for {at_least}{length}; {}",
+            "nothing arrived from node {} for {at_least}{length}{early}; {}",
             self.speaker,
             self.cause(findings, evidence)
         )
@@ -85,7 +93,13 @@ impl<'a> Silence<'a> {
             it.times.end > self.since
                 && (it.is(Topic::Absence, id) || it.is_between(Topic::Refusal, id, listener))
         };
-        if let Some(why) = self.found(findings, evidence, is_away) {
+        // A stop that is over does not explain why the silence goes on.
+        let lasts =
+            |it: &Finding| is_away(it) && it.times.end >= self.until && !it.is_start_unknown;
+        if let Some(why) = self
+            .found(findings, evidence, lasts)
+            .or_else(|| self.found(findings, evidence, is_away))
+        {
             return why;
         }
         let of_speaker = self.tracks.iter().enumerate().filter(|(_, it)| it.node == self.speaker);
@@ -174,7 +188,8 @@ impl<'a> Silence<'a> {
         evidence.steps.push((at, first.step));
         let how = match first_fate {
             Fate::Arrived(took) => format!("arrived up to {} late", span(took)),
-            Fate::Lost | Fate::Unknown => "never arrived".to_owned(),
+            Fate::Lost => "never arrived".to_owned(),
+            Fate::Unknown => "did not arrive in time".to_owned(),
         };
         let (id, other) = (speaker.node, listener.node);
         let later = self.since + (self.until - self.since) / 4
@@ -240,14 +255,18 @@ impl<'a> Silence<'a> {
         sent.map(move |it| (it, fate(self.tracks, from, it)))
     }
 
+    /// The first step of the silence in which the listener lost its connection to the speaker.
+    fn disconnection(&self) -> Option<usize> {
+        let listener = &self.tracks[self.listener];
+        let marks =
+            listener.marks_until(self.until).take_while(|it| listener.time(it.0) >= self.since);
+        marks.filter(|it| it.1 == Mark::Unreachable(self.speaker)).map(|it| it.0).last()
+    }
+
     /// What the listener alone shows.
     fn not_recorded(&self, evidence: &mut Evidence) -> String {
         let (id, listener) = (self.speaker, &self.tracks[self.listener]);
-        let marks = listener
-            .marks_until(self.until)
-            .take_while(|&(step, _)| listener.time(step) >= self.since);
-        let lost =
-            marks.filter(|&(_, mark)| mark == Mark::Unreachable(id)).map(|(step, _)| step).last();
+        let lost = self.disconnection();
         evidence.steps.extend(lost.map(|step| (self.listener, step)));
         evidence.named.add(Topic::Unknown, id);
         let closed = lost.map(|step| {
@@ -293,7 +312,16 @@ pub(super) fn explain_step_down(
             .extend(track.slow_write_at(track.time(place.1)).map(|(step, _)| (place.0, step)));
         evidence.named.add(Topic::Disk, id);
     } else if cause == RoleCause::QuorumLost {
-        let membership = track.membership_at(track.time(place.1));
+        let time = track.time(place.1);
+        let recently = time.saturating_sub(3 * track.election_timeout)..=time;
+        let is_recent =
+            |it: &&Finding| it.is(Topic::Voters, id) && recently.contains(&it.times.start);
+        if let Some(change) = findings.iter().rfind(is_recent) {
+            why += &format!(", {} after {}", span(time - change.times.start), change.clause());
+            evidence.steps.push(change.evidence);
+            evidence.named.add_finding(change);
+        }
+        let membership = track.membership_at(time);
         let others = track
             .members
             .iter()

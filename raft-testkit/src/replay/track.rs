@@ -2,7 +2,7 @@
 //!
 //! Times are nanoseconds on the common axis of all tracks (`timeline`), unless they are named local.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -36,6 +36,8 @@ pub(super) struct Track {
     pub(super) steps: Vec<Step>,
     pub(super) sent: Vec<Passage>,
     pub(super) received: Vec<Passage>,
+    /// The position in `received` of the last message from each peer.
+    pub(super) last_received: BTreeMap<NodeId, usize>,
     /// Each with its step.
     pub(super) marks: Vec<(usize, Mark)>,
     pub(super) campaigns: Vec<Campaign>,
@@ -141,7 +143,7 @@ pub(super) enum Fate {
     /// After this time.
     Arrived(u64),
     Lost,
-    /// Its receiver is not recorded then.
+    /// Its receiver is not recorded at the time when it may have arrived.
     Unknown,
 }
 
@@ -330,9 +332,23 @@ pub(super) fn fate(tracks: &[Track], sender: &Track, sent: &Passage) -> Fate {
         return Fate::Arrived(receiver.time(receiver.received[at].step).saturating_sub(time));
     }
     let watches = |it: &Track| it.covers(time) && it.covers(time.saturating_add(LOSS_TIME));
-    if tracks.iter().any(|it| it.node == sent.peer && watches(it)) {
+    let may_be_queued =
+        |it| backlog_since(tracks, sender.node, it).is_some_and(|since| since <= time);
+    if tracks.iter().any(|it| it.node == sent.peer && watches(it) && !may_be_queued(it)) {
         Fate::Lost
     } else {
         Fate::Unknown
     }
+}
+
+/// The time from which a sender's messages may still be queued, if the link delivered late at the end of the receiver's
+/// track. The last message that arrived may have overtaken earlier messages.
+fn backlog_since(tracks: &[Track], sender: NodeId, receiver: &Track) -> Option<u64> {
+    let last = receiver.received[*receiver.last_received.get(&sender)?];
+    let (at, position) = last.other()?;
+    let (sent, arrived) =
+        (tracks[at].time(tracks[at].sent[position].step), receiver.time(last.step));
+    let took = arrived.saturating_sub(sent);
+    (took >= PROMPT_TIME && (receiver.end() - arrived) / 2 < took)
+        .then(|| sent.saturating_sub(took))
 }

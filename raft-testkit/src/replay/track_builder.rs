@@ -42,6 +42,7 @@ impl Track {
             steps: Vec::new(),
             sent: Vec::new(),
             received: Vec::new(),
+            last_received: BTreeMap::new(),
             marks: Vec::new(),
             campaigns: Vec::new(),
             slow_writes: Vec::new(),
@@ -130,6 +131,7 @@ impl Builder {
     fn on_input(&mut self, step: usize, input: &Input) -> bool {
         match input {
             Input::Message(message) => {
+                self.track.last_received.insert(message.from, self.track.received.len());
                 self.track.received.push(passage(step, message.from, message));
                 self.on_message(message.from, message)
             }

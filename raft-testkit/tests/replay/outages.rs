@@ -129,3 +129,43 @@ fn quoted_reason_hides_no_finding() {
     nodes.run(4000);
     assert_answer(&nodes.replay(&[1, 2, 3]), &["(node 3 saw an alarm)", "Node 3 saw an alarm:"]);
 }
+
+/// A node without a leader keeps saving files, while the healthy nodes save none.
+#[test]
+fn time_that_only_an_excluded_node_has_recorded_is_no_outage() {
+    let mut nodes = Recorded::new();
+    nodes.cut.extend([(1, 3), (2, 3), (3, 1), (3, 2)]);
+    nodes.run(3000);
+    let early = nodes.files(&[1, 2]);
+    nodes.run(10_000);
+    let replay = Replay::of([early, nodes.files(&[3])].concat()).unwrap();
+    let all = replay.incidents();
+    assert!(all.iter().all(|it| it.kind != IncidentKind::Outage), "{all:?}");
+}
+
+#[test]
+fn series_of_slow_syncs_is_one_outage_and_one_stall_for_each_disk() {
+    let mut nodes = Recorded::new();
+    for (is_stalled, millis) in [(true, 1490), (false, 10)].repeat(6) {
+        [2, 3].into_iter().for_each(|node| nodes.at(node).is_disk_stalled = is_stalled);
+        nodes.run(millis);
+    }
+    nodes.run(1000);
+    let replay = nodes.replay(&[1, 2, 3]);
+    assert_answer(&replay, &["only intermittently for 9.0 s", "stopped 6 times", "2's disk"]);
+    let count = |kind| replay.incidents().iter().filter(|it| it.kind == kind).count();
+    assert_eq!([IncidentKind::Outage, IncidentKind::Stall].map(count), [1, 2]);
+}
+
+#[test]
+fn leader_below_its_reserve_is_an_outage_only_while_it_commits_nothing() {
+    let mut nodes = Recorded::new();
+    nodes.note(1, Note::Unfit("its disk has less free space than the reserve".to_owned()));
+    nodes.run(2000);
+    nodes.has_load = false;
+    nodes.run(5000);
+    nodes.note(1, Note::Fit);
+    nodes.has_load = true;
+    nodes.run(1000);
+    assert_answer(&nodes.replay(&[1, 2, 3]), &["served no writes for 5.0 s", "refuses writes"]);
+}

@@ -7,7 +7,7 @@ use raft_core::NodeId;
 use super::evidence::Named;
 use crate::replay::incident::Urgency;
 use crate::replay::track::Place;
-use crate::replay::words::sentence;
+use crate::replay::words::{counted, sentence};
 
 /// An answer adds so many findings: those that share the most time with its incident.
 const NAMED_MAX: usize = 6;
@@ -35,6 +35,10 @@ pub(in crate::replay) enum Topic {
     Absence,
     Pause,
     Disk,
+    /// The node's disk was below its reserve.
+    LowSpace,
+    /// The node changed the voters, as the leader.
+    Voters,
     Refusal(NodeId),
     FailedLink(NodeId),
     PoorLink(NodeId),
@@ -53,15 +57,24 @@ pub(in crate::replay) fn sentences(
     let shared =
         |it: &Finding| it.times.end.min(times.end).saturating_sub(it.times.start.max(times.start));
     found.sort_by_key(|it| std::cmp::Reverse(shared(it)));
-    let mut named = Vec::new();
-    for finding in found {
-        if !told.contains(finding) && named.len() < NAMED_MAX {
+    let (mut named, mut repeats) = (Vec::new(), 0);
+    for &finding in &found {
+        if told.contains(finding) {
+            continue;
+        }
+        if found.iter().any(|it| finding.is_same_refusal(it) && told.contains(it)) {
+            told.add_finding(finding);
+            repeats += 1;
+        } else if named.len() < NAMED_MAX {
             told.add_finding(finding);
             named.push(finding);
         }
     }
     named.sort_by_key(|it| it.times.start);
-    named.iter().map(|it| format!(" {}", sentence(&it.clause()))).collect()
+    let more = (repeats > 0).then(|| {
+        format!("the quoted reasons also apply to {}", counted(repeats, "other refused connection"))
+    });
+    named.iter().map(|it| it.clause()).chain(more).map(|it| format!(" {}", sentence(&it))).collect()
 }
 
 impl Finding {
@@ -106,6 +119,14 @@ impl Finding {
 
     pub(in crate::replay) fn is(&self, topic: Topic, node: NodeId) -> bool {
         (self.topic, self.node) == (topic, node)
+    }
+
+    /// Whether both are refusals at the same peer, for reasons that differ at most in the node that noted them.
+    fn is_same_refusal(&self, other: &Self) -> bool {
+        let reason = |it: &Self| it.details.replace(&format!("node {} ", it.node), "");
+        matches!(self.topic, Topic::Refusal(_))
+            && self.topic == other.topic
+            && reason(self) == reason(other)
     }
 
     pub(in crate::replay) fn is_between(

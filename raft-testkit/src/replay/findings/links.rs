@@ -160,16 +160,17 @@ fn failures((from, to): (NodeId, NodeId), forth: &[Sample], back: &[Sample]) -> 
             ..back.partition_point(|it| it.time < until - LATE_TIME)];
         let title = match later.first().map(is_missed) {
             Some(true) => format!("the link between node {from} and node {to} failed"),
-            Some(false) => {
+            Some(false) if 2 * later.iter().filter(|it| is_missed(it)).count() < later.len() => {
                 format!("the link from node {from} to node {to} failed in that direction only")
             }
-            None => format!("the link from node {from} to node {to} failed"),
+            Some(false) | None => format!("the link from node {from} to node {to} failed"),
         };
         let times = since..until.saturating_add(PROMPT_TIME);
-        Some(
-            Finding::new(Topic::FailedLink(to), from, times, row[0].place, title)
-                .with(format!(", for {}", span(length))),
-        )
+        let at_least = if until == forth.last()?.time { "at least " } else { "" };
+        let longest = row.iter().try_fold(0, |longest, it| Some(it.took?.max(longest)));
+        let delay = longest.map(|it| format!(": those messages arrived up to {} late", span(it)));
+        let details = format!(", for {at_least}{}{}", span(length), delay.unwrap_or_default());
+        Some(Finding::new(Topic::FailedLink(to), from, times, row[0].place, title).with(details))
     };
     rows.filter_map(failure).collect()
 }

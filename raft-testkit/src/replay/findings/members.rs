@@ -24,7 +24,7 @@ pub(super) fn find(track: &Track, at: usize) -> impl Iterator<Item = Finding> {
                 (track.time(step), format!("a membership change {}", changes.join(" and ")));
             let lasts = if after.size() < before.size() { LEAVING_TIME } else { 0 };
             Finding::new(
-                Topic::Other,
+                if before.voters == after.voters { Topic::Other } else { Topic::Voters },
                 track.node,
                 time..time.saturating_add(lasts),
                 (at, step),

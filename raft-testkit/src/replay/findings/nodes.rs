@@ -12,6 +12,8 @@ use crate::replay::words::span;
 const GAP_MAX: u64 = 1000 * MILLISECOND;
 /// Short waits are a finding if so many follow each other.
 const WAITS_MIN: usize = 4;
+/// The reason that a host notes while it is low on space.
+const LOW_SPACE: &str = "its disk has less free space than the reserve";
 
 pub(super) fn find(track: &Track, at: usize) -> Vec<Finding> {
     let (id, mut found) = (track.node, Vec::new());
@@ -62,7 +64,8 @@ pub(super) fn find(track: &Track, at: usize) -> Vec<Finding> {
             let until =
                 track.notes().skip(position + 1).find(ends).map_or_else(|| track.end(), |it| it.0);
             if until > track.began() {
-                add(Topic::Other, time..until, &format!(" reported that {reason}"), String::new());
+                let topic = if reason == LOW_SPACE { Topic::LowSpace } else { Topic::Other };
+                add(topic, time..until, &format!(" reported that {reason}"), String::new());
             }
         } else if *note == Note::Alarm && time > track.began() {
             add(Topic::Other, time..time, " saw an alarm", ": its log names it".to_owned());
