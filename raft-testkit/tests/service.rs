@@ -51,7 +51,10 @@ fn sums() -> Test {
 }
 
 fn panic_of(test: &Test, plan: &str) -> String {
-    *catch_unwind(AssertUnwindSafe(|| test.repeat(plan))).unwrap_err().downcast().unwrap()
+    *catch_unwind(AssertUnwindSafe(|| test.repeat(plan)))
+        .expect_err("it fails")
+        .downcast()
+        .expect("with a text")
 }
 
 #[test]
@@ -119,8 +122,7 @@ fn failures_that_nobody_waits_for_are_reported() {
     assert!(
         panic_of(&sums().task(async |_| Err("tired".into())), plan).contains("has ended: tired")
     );
-    let spawns =
-        sums().task(async |_| Ok(tokio::spawn(async { panic!("unseen") }).await.unwrap_or(())));
+    let spawns = sums().task(async |_| tokio::spawn(async { panic!("unseen") }).await.or(Ok(())));
     assert!(panic_of(&spawns, plan).contains("unseen"));
     assert!(
         panic_of(&sums().queries_beside(|_, ()| Err("closed".into())), plan)

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use raft_core::recording::Cause;
 use raft_core::{NodeId, RoleCause, Term};
 
-use super::findings::{Evidence, Finding};
-use super::incident::{Incident, IncidentKind, Urgency};
+use super::findings::{Evidence, Finding, Urgency};
+use super::incident::{Incident, IncidentKind};
 use super::silence::{Silence, explain_step_down, step_down};
 use super::track::{Campaign, MILLISECOND, Mark, Place, Track};
 use super::words::span;

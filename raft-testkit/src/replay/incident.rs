@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_core::{NodeId, Term};
 
-use super::findings::{Named, Topic};
+use super::findings::{Named, Topic, Urgency};
 use super::track::Place;
 
 /// Something unusual in a recording.
@@ -31,18 +31,6 @@ pub struct Incident {
     /// The faults that the explanation of its cause names.
     pub(super) named: Named,
     pub(super) urgency: Urgency,
-}
-
-/// What counts before the kind when the main incident is chosen.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Urgency {
-    /// The first election or the final shutdown of a cluster, or a change between releases.
-    Routine,
-    /// What an operator has requested.
-    Intended,
-    Usual,
-    /// A defect, a failure, or a cluster that has no service at the end.
-    High,
 }
 
 /// The kinds of incidents. A later one is more serious.

@@ -3,8 +3,8 @@
 use raft_core::recording::Cause;
 
 use super::elections::{elections, explain_campaign};
-use super::findings::{self, Evidence, Finding, Topic};
-use super::incident::{Incident, IncidentKind, Urgency};
+use super::findings::{self, Evidence, Finding, Topic, Urgency};
+use super::incident::{Incident, IncidentKind};
 use super::outages::outages;
 use super::repeat::Ending;
 use super::track::{Campaign, MILLISECOND, Mark, SlowWrite, Track};

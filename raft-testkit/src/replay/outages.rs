@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use raft_core::{NodeId, Term};
 
-use super::findings::{Finding, Named, Topic, sentences};
-use super::incident::{Incident, IncidentKind, Urgency};
+use super::findings::{Finding, Named, Topic, Urgency, sentences};
+use super::incident::{Incident, IncidentKind};
 use super::silence::reason_of_step_down;
 use super::track::{Mark, Place, Step, Track};
 use super::words::{sentence, span};

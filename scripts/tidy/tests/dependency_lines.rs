@@ -32,7 +32,9 @@ fn dependencies_include_what_the_example_below_them_imports() {
         let example = parts.find(|part| part.starts_with("rust")).unwrap_or_default();
         for import in example.lines().filter_map(|line| line.strip_prefix("use ")) {
             let name = import.split("::").next().unwrap();
-            if name != "std" && !stated.keys().any(|stated| stated.replace('-', "_") == name) {
+            if !["std", "super"].contains(&name)
+                && !stated.keys().any(|stated| stated.replace('-', "_") == name)
+            {
                 violations.push(format!("{}: {name}", document.path));
             }
         }

@@ -12,6 +12,7 @@ const LONG_FILES: &[(&str, &str)] = &[];
 
 /// The only places where a test waits by time, each with its reason.
 const WAITS: &[(&str, &str)] = &[
+    ("raft-testkit/tests/service.rs", "the clients and tasks under test wait in virtual time"),
     (
         "raft-server/node/tests/health.rs",
         "virtual time does not pass within a batch of the state machine",

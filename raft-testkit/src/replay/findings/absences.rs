@@ -4,8 +4,7 @@ use raft_core::ports::ConnectionFailure;
 use raft_core::recording::{Cause, Note};
 use raft_core::{NodeId, Term};
 
-use super::finding::{Finding, Topic};
-use crate::replay::incident::Urgency;
+use super::finding::{Finding, Topic, Urgency};
 use crate::replay::track::{MILLISECOND, Mark, NOTE_DELAY, Passage, PassageKind, Track};
 use crate::replay::words::span;
 

@@ -4,13 +4,7 @@ use std::ops::Range;
 
 use raft_core::NodeId;
 
-use super::evidence::Named;
-use crate::replay::incident::Urgency;
 use crate::replay::track::Place;
-use crate::replay::words::{counted, sentence};
-
-/// An answer adds so many findings: those that share the most time with its incident.
-const NAMED_MAX: usize = 6;
 
 #[derive(Debug)]
 pub(in crate::replay) struct Finding {
@@ -47,34 +41,16 @@ pub(in crate::replay) enum Topic {
     Other,
 }
 
-/// The sentences about these times that an answer lacks, each after a space.
-pub(in crate::replay) fn sentences(
-    findings: &[Finding],
-    times: &Range<u64>,
-    mut told: Named,
-) -> String {
-    let mut found: Vec<_> = findings.iter().filter(|it| it.overlaps(times)).collect();
-    let shared =
-        |it: &Finding| it.times.end.min(times.end).saturating_sub(it.times.start.max(times.start));
-    found.sort_by_key(|it| std::cmp::Reverse(shared(it)));
-    let (mut named, mut repeats) = (Vec::new(), 0);
-    for &finding in &found {
-        if told.contains(finding) {
-            continue;
-        }
-        if found.iter().any(|it| finding.is_same_refusal(it) && told.contains(it)) {
-            told.add_finding(finding);
-            repeats += 1;
-        } else if named.len() < NAMED_MAX {
-            told.add_finding(finding);
-            named.push(finding);
-        }
-    }
-    named.sort_by_key(|it| it.times.start);
-    let more = (repeats > 0).then(|| {
-        format!("the quoted reasons also apply to {}", counted(repeats, "other refused connection"))
-    });
-    named.iter().map(|it| it.clause()).chain(more).map(|it| format!(" {}", sentence(&it))).collect()
+/// What counts before the kind when the main incident is chosen.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::replay) enum Urgency {
+    /// The first election or the final shutdown of a cluster, or a change between releases.
+    Routine,
+    /// What an operator has requested.
+    Intended,
+    Usual,
+    /// A defect, a failure, or a cluster that has no service at the end.
+    High,
 }
 
 impl Finding {
@@ -122,7 +98,7 @@ impl Finding {
     }
 
     /// Whether both are refusals at the same peer, for reasons that differ at most in the node that noted them.
-    fn is_same_refusal(&self, other: &Self) -> bool {
+    pub(super) fn is_same_refusal(&self, other: &Self) -> bool {
         let reason = |it: &Self| it.details.replace(&format!("node {} ", it.node), "");
         matches!(self.topic, Topic::Refusal(_))
             && self.topic == other.topic

@@ -9,6 +9,6 @@ mod members;
 mod nodes;
 mod search;
 
-pub(super) use evidence::{Evidence, Named};
-pub(super) use finding::{Finding, Topic, sentences};
+pub(super) use evidence::{Evidence, Named, sentences};
+pub(super) use finding::{Finding, Topic, Urgency};
 pub(super) use search::find;

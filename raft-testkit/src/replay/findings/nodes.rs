@@ -93,3 +93,11 @@ fn series(track: &Track, waits: impl Iterator<Item = Range<usize>>) -> Vec<(Rang
     })
     .collect()
 }
+
+#[cfg(all(test, feature = "nodes"))]
+mod tests {
+    #[test]
+    fn reason_for_low_space_is_that_of_the_node() {
+        assert_eq!(raft_server_node::Health::LowOnSpace.to_string(), super::LOW_SPACE);
+    }
+}

@@ -70,6 +70,13 @@ fn missing_sync_is_found() {
     }
     let test = missing_sync::test::database();
     assert!(report_of(|| test.check_syncs()).starts_with("missing sync: data.sqlite-wal"));
+}
+
+#[test]
+fn check_of_syncs_does_not_take_another_bug_for_a_missing_sync() {
+    if let Err(error) = Strace::probe() {
+        return tidy::skip(&error.to_string());
+    }
     let other = merging_restore::test::database();
     assert!(report_of(|| other.check_syncs()).contains("restore keeps old state"));
 }
