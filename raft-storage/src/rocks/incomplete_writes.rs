@@ -6,6 +6,10 @@
 //! records after it. So the end of a file is examined before RocksDB reads it. An incomplete record is
 //! removed if it is the last one. If later ones follow it, it was synced, and the file is damaged.
 //!
+//! The manifest gets several records with one sync, so there later ones may follow an incomplete one. They are removed
+//! with it if they are few and a sector before them is unwritten. The owner of the database has to detect the loss of
+//! synced records at the end, as it has to for a manifest that is too short.
+//!
 //! Two files are appended to: the newest write-ahead log and the manifest. Both have this format (numbers
 //! little-endian):
 //! ```text
@@ -23,6 +27,17 @@ use crate::error::OpenError;
 
 const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
+/// What a disk writes as a whole.
+const SECTOR_BYTES: usize = 512;
+/// More than RocksDB appends to a manifest with one sync: a record for each column family, and for each job that waits.
+const MANIFEST_WRITE_BYTES_MAX: usize = 2 * BLOCK_BYTES;
+
+/// How many records a file gets with one sync.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum RecordsPerSync {
+    One,
+    Several,
+}
 
 /// Removes what a crash in the middle of a write has left at the end of the files of a database. RocksDB would take it
 /// for damage, and not open the database. No process may use the database meanwhile.
@@ -32,7 +47,7 @@ const HEADER_BYTES: usize = 7;
 pub fn remove_incomplete_writes(database: &Path) -> Result<(), OpenError> {
     let log = newest_log(database).map_err(failed("read", database))?;
     if let Some(path) = log
-        && let Some(at) = remove_last(&path)?
+        && let Some(at) = remove_last(&path, RecordsPerSync::One)?
     {
         let detail = format!("the record at byte {at} does not verify, and later ones follow it");
         return Err(OpenError::Damaged { path, detail });
@@ -43,18 +58,18 @@ pub fn remove_incomplete_writes(database: &Path) -> Result<(), OpenError> {
     // The files may be those of another node. RocksDB refuses any other name.
     let number = name.trim_end().strip_prefix("MANIFEST-");
     if number.is_some_and(|number| number.parse::<u64>().is_ok()) && manifest.is_file() {
-        // Several of its records are written with one sync, so that RocksDB has to decide about damage.
-        remove_last(&manifest)?;
+        // RocksDB reports other damage.
+        remove_last(&manifest, RecordsPerSync::Several)?;
     }
     Ok(())
 }
 
-/// Removes the last record of a file if it is incomplete. Returns where a record does not verify that is not the
+/// Removes the last write to a file if it is incomplete. Returns where a record does not verify that is not of the
 /// last one.
-fn remove_last(path: &Path) -> Result<Option<u64>, OpenError> {
+fn remove_last(path: &Path, records: RecordsPerSync) -> Result<Option<u64>, OpenError> {
     let open = || OpenOptions::new().read(true).write(true).open(path);
     let mut file = open().map_err(failed("open", path))?;
-    match end_of(&mut file).map_err(failed("read", path))? {
+    match end_of(&mut file, records).map_err(failed("read", path))? {
         End::Complete | End::Unknown => Ok(None),
         End::Damaged(at) => Ok(Some(at)),
         End::Incomplete(at) => {
@@ -92,7 +107,7 @@ enum End {
     Unknown,
 }
 
-fn end_of(file: &mut File) -> io::Result<End> {
+fn end_of(file: &mut File, records: RecordsPerSync) -> io::Result<End> {
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     // Where the block begins in the file, and the record that is not complete yet.
     let (mut block_at, mut record_at) = (0, None);
@@ -107,7 +122,7 @@ fn end_of(file: &mut File) -> io::Result<End> {
                 Some((Kind::Whole, None) | (Kind::Last, Some(_))) => None,
                 Some((Kind::First, None) | (Kind::Middle, Some(_))) => Some(begin),
                 Some((Kind::Other, _)) => return Ok(End::Unknown),
-                Some(_) | None => return after_damage(file, begin),
+                Some(_) | None => return after_damage(file, begin, records),
             };
             at += part.map_or(0, |part| part.len_bytes);
         }
@@ -118,8 +133,8 @@ fn end_of(file: &mut File) -> io::Result<End> {
     }
 }
 
-/// Whether a record that does not verify is the last one.
-fn after_damage(file: &mut File, record_at: u64) -> io::Result<End> {
+/// Whether a record that does not verify is of the last write.
+fn after_damage(file: &mut File, record_at: u64, records: RecordsPerSync) -> io::Result<End> {
     let block_at = record_at / BLOCK_BYTES as u64 * BLOCK_BYTES as u64;
     file.seek(SeekFrom::Start(block_at))?;
     let mut rest = Vec::new();
@@ -129,9 +144,20 @@ fn after_damage(file: &mut File, record_at: u64) -> io::Result<End> {
         Part::at(&rest[*at..block_end])
             .is_some_and(|part| matches!(part.kind, Kind::Whole | Kind::First))
     };
-    let next = usize::try_from(record_at - block_at).unwrap_or(usize::MAX) + 1;
-    let is_followed = (next..rest.len()).any(|at| begins_record(&at));
-    Ok(if is_followed { End::Damaged(record_at) } else { End::Incomplete(record_at) })
+    let begin = usize::try_from(record_at - block_at).expect("it is within a block");
+    let is_last = (begin + 1..rest.len()).find(begins_record).is_none_or(|next| {
+        records == RecordsPerSync::Several
+            && rest.len() - next <= MANIFEST_WRITE_BYTES_MAX
+            && has_unwritten_sector(&rest[..next], begin)
+    });
+    Ok(if is_last { End::Incomplete(record_at) } else { End::Damaged(record_at) })
+}
+
+/// Whether one of these sectors has only zeros after `from`, where the file may have ended before.
+fn has_unwritten_sector(sectors: &[u8], from: usize) -> bool {
+    let ends = (from + 1).next_multiple_of(SECTOR_BYTES)..=sectors.len();
+    ends.step_by(SECTOR_BYTES)
+        .any(|end| sectors[from.max(end - SECTOR_BYTES)..end].iter().all(|&byte| byte == 0))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -179,6 +205,37 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenEr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The length of a file with records of 256 bytes after these of its bytes were lost; `None` if it is damaged.
+    fn length_without(
+        lost: std::ops::Range<usize>,
+        count: usize,
+        records: RecordsPerSync,
+    ) -> Option<u64> {
+        let crc = crc32c::crc32c(&[1; 250]).rotate_right(15).wrapping_add(0xa282_ead8);
+        let mut bytes = [&crc.to_le_bytes()[..], &[249, 0], &[1; 250]].concat().repeat(count);
+        bytes[lost].fill(0);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, bytes).unwrap();
+        let damage = remove_last(file.path(), records).unwrap();
+        damage.is_none().then(|| fs::metadata(&file).unwrap().len())
+    }
+
+    /// A disk may write the later sector of a write first.
+    #[test]
+    fn records_after_an_unwritten_sector_are_removed_only_from_the_end_of_a_manifest() {
+        use RecordsPerSync::{One, Several};
+        for lost in [BLOCK_BYTES - 256..BLOCK_BYTES, BLOCK_BYTES - 1024..BLOCK_BYTES - 512] {
+            assert_eq!(length_without(lost.clone(), 130, Several), Some(lost.start as u64));
+            assert_eq!(length_without(lost.clone(), 130, One), None);
+            assert_eq!(length_without(lost.clone(), 500, Several), None, "not the last write");
+            assert_eq!(
+                length_without(lost.start + 9..lost.end, 130, Several),
+                None,
+                "it was written"
+            );
+        }
+    }
 
     /// A database that is restored from files has the `CURRENT` of another node.
     #[test]

@@ -54,7 +54,8 @@
 //!
 //! # Durability
 //! [`persist`](LogStore::persist) merges all its changes into one write batch, written with one
-//! sync of the write-ahead log, or to a table file if it is large. On return the batch is durable; after a crash it is
+//! sync of the write-ahead log, or to a table file if it is large and syncs are quick.
+//! On return the batch is durable; after a crash it is
 //! either complete or absent. After an error the store refuses all calls: a second sync after a failed one can
 //! report success for pages that the kernel has discarded.
 //!
@@ -79,6 +80,7 @@ mod read;
 mod record;
 mod recover;
 mod summary;
+mod sync_speed;
 mod write;
 
 use std::path::PathBuf;
@@ -107,12 +109,26 @@ pub struct RocksOptions {
     /// Bytes of entries that are kept in memory and in the write-ahead log before they are written
     /// to a table file. Entries that are compacted before are never written to one, so a larger value
     /// means fewer written bytes, more memory and a longer recovery after a crash. The log is summarized
-    /// each time that a quarter of this value was written. A persist of a 256th of it or more may go to a table file
-    /// at once, and not to the write-ahead log.
+    /// each time that a quarter of this value was written. A persist of 512 KiB, or of a quarter of this value, may go to a
+    /// table file at once, and not to the write-ahead log. The other buffers and the cache are sized in proportion.
     pub write_buffer_bytes: usize,
     /// A persist starts a new record once the current one has reached this number of bytes. A read
     /// or truncation in the middle of a record costs as much as the whole record.
     pub record_bytes_max: usize,
+}
+
+impl RocksOptions {
+    /// Lowers [`write_buffer_bytes`](Self::write_buffer_bytes) so that all buffers and caches of the log together stay
+    /// within so many bytes. Less than 8 MiB counts as 8 MiB.
+    ///
+    /// A persist is atomic, so it is copied as a whole: one of more than a fifth of the bound can exceed the bound until
+    /// it is in a table file.
+    #[must_use]
+    pub fn memory_bytes(self, bytes: usize) -> Self {
+        // Three write buffers; as much as one for small records, cache and indexes; one for the current batch.
+        let write_buffer_bytes = self.write_buffer_bytes.min(bytes.max(8 << 20) / 5);
+        Self { write_buffer_bytes, ..self }
+    }
 }
 
 impl Default for RocksOptions {

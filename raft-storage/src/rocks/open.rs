@@ -6,8 +6,8 @@ use std::sync::{Arc, Once};
 
 use raft_core::{BrokenMark, Identity};
 use rocksdb::{
-    ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, ErrorKind, LogLevel, Options,
-    WriteBatch,
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode,
+    ErrorKind, LogLevel, Options, WriteBatch,
 };
 
 use super::incomplete_writes::remove_incomplete_writes;
@@ -184,10 +184,18 @@ fn open_database(path: &Path, options: &RocksOptions, create: bool) -> Result<DB
     let mut database = database_options();
     database.create_if_missing(create);
     database.create_missing_column_families(create);
+    let mut tables = BlockBasedOptions::default();
+    tables.set_block_cache(&Cache::new_lru_cache(options.write_buffer_bytes / 4));
+    // The index of each open file is in memory, with a key for each block.
+    tables.set_block_size(32 << 10);
     let families = [
-        ColumnFamilyDescriptor::new(rocksdb::DEFAULT_COLUMN_FAMILY_NAME, small_records_options()),
-        ColumnFamilyDescriptor::new(keys::LOG_FAMILY, log_options(options)),
+        (rocksdb::DEFAULT_COLUMN_FAMILY_NAME, small_records_options(options)),
+        (keys::LOG_FAMILY, log_options(options)),
     ];
+    let families = families.map(|(name, mut family)| {
+        family.set_block_based_table_factory(&tables);
+        ColumnFamilyDescriptor::new(name, family)
+    });
     DB::open_cf_descriptors(&database, path, families).map_err(|error| failed(path, error))
 }
 
@@ -213,6 +221,8 @@ fn database_options() -> Options {
     // The opening fails if a write-ahead log file is missing or shorter than when it was closed.
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_paranoid_checks(true);
+    // Each table file adds to the manifest, and an opening reads all of it.
+    options.set_max_manifest_file_size(4 << 20);
     // Both families are flushed together. Otherwise the small records, which rarely fill their
     // buffer, would retain every write-ahead log file since their last flush.
     options.set_atomic_flush(true);
@@ -235,10 +245,10 @@ fn database_options() -> Options {
     options
 }
 
-fn small_records_options() -> Options {
+fn small_records_options(chosen: &RocksOptions) -> Options {
     let mut options = Options::default();
     options.set_compression_type(DBCompressionType::None);
-    options.set_write_buffer_size(4 << 20);
+    options.set_write_buffer_size((chosen.write_buffer_bytes / 8).min(4 << 20));
     options.set_level_zero_file_num_compaction_trigger(SMALL_RECORD_FILES);
     // Both families are flushed together, so the lower number would hold for both.
     options.set_max_write_buffer_number(WRITE_BUFFERS);
@@ -266,7 +276,7 @@ mod tests {
 
     /// RocksDB writes the options of every family to a file.
     #[test]
-    fn all_families_have_as_many_write_buffers() {
+    fn all_families_have_as_many_write_buffers_and_the_manifest_is_bounded() {
         let directory = tempfile::tempdir().unwrap();
         drop(open_database(directory.path(), &RocksOptions::default(), true).unwrap());
         let files = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path());
@@ -276,5 +286,23 @@ mod tests {
         let is_count = |line: &&str| line.trim().starts_with("max_write_buffer_number=");
         let counts: Vec<_> = text.lines().filter(is_count).map(str::trim).collect();
         assert_eq!(counts, ["max_write_buffer_number=3"; 2]);
+        assert!(text.contains("max_manifest_file_size=4194304\n"));
+    }
+
+    #[test]
+    fn buffers_cache_and_indexes_stay_within_the_memory_bound() {
+        const BOUND: usize = 8 << 20;
+        let directory = tempfile::tempdir().unwrap();
+        let options = RocksOptions::default().memory_bytes(BOUND);
+        let db = open_database(directory.path(), &options, true).unwrap();
+        let log = db.cf_handle(keys::LOG_FAMILY).unwrap();
+        for number in 0..3_000_u32 {
+            db.put_cf(log, number.to_be_bytes(), [7; 8 << 10]).unwrap();
+            db.get_cf(log, (number / 2).to_be_bytes()).unwrap();
+            let parts = ["size-all-mem-tables", "block-cache-usage", "estimate-table-readers-mem"];
+            let bytes = |part| db.property_int_value_cf(log, &format!("rocksdb.{part}")).unwrap();
+            let parts = parts.map(|part| bytes(part).unwrap());
+            assert!(parts.iter().sum::<u64>() < BOUND as u64, "{parts:?}");
+        }
     }
 }

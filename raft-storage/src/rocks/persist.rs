@@ -86,6 +86,7 @@ fn append<'a>(
         }
     }
     put(writer);
+    writer.release_large_buffer();
     Ok(())
 }
 

@@ -7,6 +7,8 @@ use crate::frame::{self, Frame, damaged};
 
 /// Count, and its checksum.
 const HEADER_BYTES: usize = 8;
+/// A writer keeps at most this much memory between persists.
+const BUFFER_BYTES_MAX: usize = 256 << 10;
 
 /// Packs contiguous entries into the bytes of one record.
 #[derive(Debug, Default)]
@@ -44,6 +46,13 @@ impl RecordWriter {
         self.bytes[..HEADER_BYTES].copy_from_slice(&header(self.first, self.count));
         self.count = 0;
         Some((self.first, &self.bytes))
+    }
+
+    /// Frees the memory that a large entry has needed. Call it after [`finish`](Self::finish).
+    pub(super) fn release_large_buffer(&mut self) {
+        if self.bytes.capacity() > BUFFER_BYTES_MAX {
+            *self = Self::default();
+        }
     }
 }
 

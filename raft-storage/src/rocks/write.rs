@@ -1,30 +1,26 @@
 //! Makes a batch durable: in the write-ahead log, or in a table file if it is large.
 //!
 //! What is in the write-ahead log is written again, to a table file, unless it is compacted first. A table file of its
-//! own takes several syncs, and is worth them for a large batch.
+//! own takes several syncs, and is worth them for a large batch on a quick disk.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use raft_core::ports::StoreError;
 use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, WriteBatch, WriteOptions};
 
+use super::sync_speed::{Destination, SyncSpeed};
 use super::{RocksOptions, Shared, keys};
 use crate::recovery::contradiction;
 
-/// A batch is large from this part of the write buffer on, and from this size.
-const LARGE_DIVISOR: u64 = 256;
+/// A batch is large from this part of the write buffer on, within these bounds.
+const LARGE_DIVISOR: u64 = 4;
 const LARGE_BYTES_MIN: u64 = 4 << 10;
+const LARGE_BYTES_MAX: u64 = 512 << 10;
 /// Table files of single batches are written until the log has as many bytes as so many large batches. Each change
 /// of the list of files takes time for all of them.
 const TABLE_FILES_MAX: u64 = 2048;
 /// Memory is emptied for the next large batches once their bytes exceed those of the others by so many of them.
 const SURPLUS_BATCHES: u64 = 8;
-
-/// A table file takes up to seven syncs in a row, and a leader whose disk makes no progress steps down. So a disk that
-/// has taken this long for a sync, or for a table file, gets none for a while.
-const SLOW_SYNC: Duration = Duration::from_millis(150);
-const SLOW_TABLE: Duration = Duration::from_millis(600);
-const SLOW_TIME: Duration = Duration::from_secs(5);
 
 /// After so many batches of at most this size in a row, the write-ahead log grows in steps of zeros.
 const SMALL_BATCHES: u32 = 16;
@@ -44,8 +40,7 @@ const TABLE_BYTES: &str = "rocksdb.live-sst-files-size";
 pub(super) struct Writer {
     /// The number of the last batch in a table file, until the write-ahead log has it.
     unconfirmed_table: Option<u64>,
-    /// Until then every batch takes one sync.
-    slow_until: Option<Instant>,
+    speed: SyncSpeed,
     /// By how much the recent large batches in the write-ahead log exceed the others.
     surplus_bytes: u64,
     small_batches: u32,
@@ -73,24 +68,25 @@ impl Writer {
         operation: &str,
     ) -> Result<(), StoreError> {
         let (began, bytes) = (Instant::now(), batch.size_in_bytes() as u64);
-        let large_bytes = (options.write_buffer_bytes as u64 / LARGE_DIVISOR).max(LARGE_BYTES_MIN);
+        let large_bytes = (options.write_buffer_bytes as u64 / LARGE_DIVISOR)
+            .clamp(LARGE_BYTES_MIN, LARGE_BYTES_MAX);
         let is_large = bytes >= large_bytes
-            && !self.is_slow(began)
+            && self.speed.is_quick(began)
             && shared.property(TABLE_BYTES) < TABLE_FILES_MAX * large_bytes;
         // The table file has everything that is in memory, and the batch waits for it.
         if is_large && shared.property(ALL_BUFFERS_BYTES) <= 2 * bytes {
             let number = shared.db.latest_sequence_number() + 1;
             batch.put(keys::TABLE, keys::encode(keys::TABLE, &number));
-            *self = Self { unconfirmed_table: Some(number), ..Self::default() };
+            *self = Self { unconfirmed_table: Some(number), speed: self.speed, ..Self::default() };
             shared.write_to_table(batch, operation)?;
-            self.on_written(began, SLOW_TABLE);
+            self.speed.on_written(Destination::TableFile, bytes, began, Instant::now());
             return Ok(());
         }
         if let Some(number) = self.unconfirmed_table.take() {
             batch.put(keys::AFTER_TABLE, keys::encode(keys::AFTER_TABLE, &number));
         }
         shared.write_ahead(batch, operation)?;
-        self.on_written(began, SLOW_SYNC);
+        self.speed.on_written(Destination::WriteAheadLog, bytes, began, Instant::now());
         self.keep_zeros(shared, bytes);
         if !is_large {
             self.surplus_bytes = self.surplus_bytes.saturating_sub(bytes);
@@ -102,16 +98,6 @@ impl Writer {
             shared.begin_table_file()?;
         }
         Ok(())
-    }
-
-    fn on_written(&mut self, began: Instant, time_max: Duration) {
-        if began.elapsed() > time_max {
-            self.slow_until = Some(Instant::now() + SLOW_TIME);
-        }
-    }
-
-    fn is_slow(&self, now: Instant) -> bool {
-        self.slow_until.is_some_and(|until| now < until)
     }
 
     /// Follows a batch of so many bytes in the write-ahead log.
@@ -183,19 +169,5 @@ impl Shared {
     /// A number of the log's column family; 0 if RocksDB does not return it.
     pub(super) fn property(&self, name: &str) -> u64 {
         self.db.property_int_value_cf(self.log_family(), name).ok().flatten().unwrap_or(0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn slow_write_counts_for_a_while() {
-        let (mut writer, now) = (Writer::default(), Instant::now());
-        writer.on_written(now, Duration::MAX);
-        assert!(!writer.is_slow(now));
-        writer.on_written(now - 2 * SLOW_SYNC, SLOW_SYNC);
-        assert_eq!([now, Instant::now() + SLOW_TIME].map(|at| writer.is_slow(at)), [true, false]);
     }
 }

@@ -230,7 +230,7 @@ mod rocks {
 
     /// Buffers so small that table files are written.
     fn in_rocksdb(directory: &Path) -> Result<RocksLogStore, OpenError> {
-        let options = RocksOptions { write_buffer_bytes: 64 << 10, record_bytes_max: 200 };
+        let options = RocksOptions { write_buffer_bytes: 16 << 10, record_bytes_max: 200 };
         RocksLogStore::open(directory, IDENTITY, options)
     }
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::LogStore;
 use raft_core::{Entry, HardState, LogId, LogIndex, NodeId, Persist, Term};
-use raft_storage::{RocksLogStore, RocksOptions};
 use tempfile::TempDir;
 
 use super::{append, open, recovered, write_ahead_log};
-use crate::directory::{IDENTITY, copy_directory};
+use crate::directory::copy_directory;
+use crate::setup::directory_in_memory;
 
 const MIB: u64 = 1 << 20;
 
@@ -30,7 +30,7 @@ fn bytes(directory: &Path, name: &str) -> u64 {
     files(directory, name).iter().map(|(_, bytes)| bytes).sum()
 }
 
-/// After a slow sync the log writes no table files, so a trial on a busy disk may have to be repeated.
+/// After a slow sync the log writes no table files, so a trial on a busy machine may have to be repeated.
 fn on_a_quick_disk(trial: fn()) {
     if !(0..20).any(|_| std::panic::catch_unwind(trial).is_ok()) {
         trial();
@@ -40,7 +40,7 @@ fn on_a_quick_disk(trial: fn()) {
 #[test]
 fn large_entries_are_written_to_table_files_only_also_between_small_ones() {
     on_a_quick_disk(|| {
-        let directory = TempDir::new().unwrap();
+        let directory = directory_in_memory();
         let mut store = recovered(directory.path());
         for round in 1..=4 {
             store.persist(&[one_entry(2 * round - 1, 100)]).unwrap();
@@ -58,7 +58,7 @@ fn large_entries_are_written_to_table_files_only_also_between_small_ones() {
 /// It would wait until all of them are written again.
 #[test]
 fn large_entry_after_many_small_ones_goes_to_the_write_ahead_log() {
-    let directory = TempDir::new().unwrap();
+    let directory = directory_in_memory();
     let mut store = recovered(directory.path());
     (1..=12).for_each(|index| store.persist(&[one_entry(index, MIB / 4)]).unwrap());
     store.persist(&[one_entry(13, MIB)]).unwrap();
@@ -69,14 +69,12 @@ fn large_entry_after_many_small_ones_goes_to_the_write_ahead_log() {
 #[test]
 fn large_entries_leave_the_write_ahead_log_once_they_prevail() {
     on_a_quick_disk(|| {
-        let directory = TempDir::new().unwrap();
-        let options = RocksOptions { write_buffer_bytes: 4 << 20, ..RocksOptions::default() };
-        let mut store = RocksLogStore::open(directory.path(), IDENTITY, options).unwrap();
-        store.recover().unwrap();
-        (1..=8).for_each(|index| store.persist(&[one_entry(index, 8 << 10)]).unwrap());
+        let directory = directory_in_memory();
+        let mut store = recovered(directory.path());
+        (1..=8).for_each(|index| store.persist(&[one_entry(index, MIB / 4)]).unwrap());
         // Together they do not fill the buffer.
-        let has_left = (9..240).any(|index| {
-            store.persist(&[one_entry(index, 16 << 10)]).unwrap();
+        let has_left = (9..40).any(|index| {
+            store.persist(&[one_entry(index, MIB / 2)]).unwrap();
             let newest = files(directory.path(), ".log").into_iter().max().unwrap();
             newest.1 == 0
         });
@@ -102,7 +100,7 @@ fn assert_loss_is_detected(directory: &Path, manifest: &Path, length: u64) {
 #[test]
 fn table_file_that_the_manifest_has_lost_is_detected_also_after_a_vote() {
     on_a_quick_disk(|| {
-        let directory = TempDir::new().unwrap();
+        let directory = directory_in_memory();
         let mut store = recovered(directory.path());
         store.persist(&[one_entry(1, MIB)]).unwrap();
         let (manifest, length) = files(directory.path(), "MANIFEST").into_iter().max().unwrap();
@@ -117,7 +115,7 @@ fn table_file_that_the_manifest_has_lost_is_detected_also_after_a_vote() {
 #[test]
 fn lost_table_file_is_detected_also_if_it_has_replaced_entries() {
     on_a_quick_disk(|| {
-        let directory = TempDir::new().unwrap();
+        let directory = directory_in_memory();
         let mut store = recovered(directory.path());
         store.persist(&[one_entry(1, MIB)]).unwrap();
         let (manifest, length) = files(directory.path(), "MANIFEST").into_iter().max().unwrap();
@@ -138,7 +136,7 @@ fn lost_table_file_is_detected_also_if_it_has_replaced_entries() {
 #[test]
 fn small_persists_rarely_change_the_size_of_the_write_ahead_log() {
     const PERSISTS: u64 = 500;
-    let directory = TempDir::new().unwrap();
+    let directory = directory_in_memory();
     let mut store = recovered(directory.path());
     let log = write_ahead_log(directory.path());
     let mut lengths = Vec::new();
@@ -153,4 +151,21 @@ fn small_persists_rarely_change_the_size_of_the_write_ahead_log() {
     copy_directory(directory.path(), copy.path());
     let entries = recovered(copy.path()).reader().read(LogIndex(1), LogIndex(999), u64::MAX);
     assert_eq!(entries.unwrap().len() as u64, PERSISTS);
+}
+
+/// The power fails while the records of a table file are written to the manifest, and only their later sector is written.
+#[test]
+fn torn_write_of_the_manifest_loses_only_its_persist() {
+    let directory = directory_in_memory();
+    let mut store = recovered(directory.path());
+    store.persist(&[append(1, 6)]).unwrap();
+    drop(store);
+    let (manifest, _) = files(directory.path(), "MANIFEST").into_iter().max().unwrap();
+    let mut bytes = fs::read(&manifest).unwrap();
+    let first_record = bytes[..7 + usize::from(bytes[4])].to_vec();
+    // A checksum, the length of 1 KiB and the kind of a whole record; no payload.
+    bytes.extend([&[1, 2, 3, 4, 0, 4, 1][..], &[0; 1024], &first_record].concat());
+    fs::write(manifest, bytes).unwrap();
+    let entries = recovered(directory.path()).reader().read(LogIndex(1), LogIndex(9), u64::MAX);
+    assert_eq!(entries.unwrap().len(), 6);
 }
