@@ -7,14 +7,26 @@ use raft_core::{Entry, LogId, LogIndex, Membership, Payload, Term};
 use crate::error::DAMAGE_ADVICE;
 
 /// Checksum, payload length, term, kind.
-const HEADER_BYTES: usize = 17;
+pub(crate) const HEADER_BYTES: usize = 17;
 
 const KIND_EMPTY: u8 = 0;
 const KIND_COMMAND: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
 /// Appends the frame of an entry.
+#[cfg(feature = "rocksdb")]
 pub(crate) fn push(bytes: &mut Vec<u8>, entry: &Entry) -> Result<(), StoreError> {
+    let command = push_without_command(bytes, entry)?;
+    bytes.extend_from_slice(command);
+    Ok(())
+}
+
+/// Appends the frame of an entry up to its command. Returns the command, which is the rest of the frame.
+pub(crate) fn push_without_command<'e>(
+    bytes: &mut Vec<u8>,
+    entry: &'e Entry,
+) -> Result<&'e [u8], StoreError> {
+    let mut rest: &[u8] = &[];
     let start = bytes.len();
     bytes.extend_from_slice(&[0; 8]);
     bytes.extend_from_slice(&entry.term().get().to_le_bytes());
@@ -22,7 +34,7 @@ pub(crate) fn push(bytes: &mut Vec<u8>, entry: &Entry) -> Result<(), StoreError>
         Payload::Empty => bytes.push(KIND_EMPTY),
         Payload::Command(command) => {
             bytes.push(KIND_COMMAND);
-            bytes.extend_from_slice(command);
+            rest = command;
         }
         Payload::Membership(membership) => {
             bytes.push(KIND_MEMBERSHIP);
@@ -30,14 +42,21 @@ pub(crate) fn push(bytes: &mut Vec<u8>, entry: &Entry) -> Result<(), StoreError>
                 .expect("a membership always serializes into a growing buffer");
         }
     }
-    let payload_bytes = bytes.len() - start - HEADER_BYTES;
+    let payload_bytes = bytes.len() - start - HEADER_BYTES + rest.len();
     let payload_bytes = u32::try_from(payload_bytes).map_err(|_| {
         StoreError::Invalid(format!("entry {} has {payload_bytes} bytes", entry.id))
     })?;
     bytes[start + 4..start + 8].copy_from_slice(&payload_bytes.to_le_bytes());
-    let crc = checksum(entry.index(), &bytes[start + 4..]);
+    let crc = crc32c::crc32c_append(checksum(entry.index(), &bytes[start + 4..]), rest);
     bytes[start..start + 4].copy_from_slice(&crc.to_le_bytes());
-    Ok(())
+    Ok(rest)
+}
+
+/// The length that the frame at the beginning of `rest` states; `None` if its header is not complete.
+pub(crate) fn stated_bytes(rest: &[u8]) -> Option<usize> {
+    let header = rest.get(..HEADER_BYTES)?;
+    let payload_bytes = u32::from_le_bytes(header[4..8].try_into().ok()?);
+    HEADER_BYTES.checked_add(usize::try_from(payload_bytes).ok()?)
 }
 
 /// The frame of one entry, not verified yet.
@@ -51,10 +70,7 @@ pub(crate) struct Frame<'a> {
 impl<'a> Frame<'a> {
     /// The frame of the entry with this index at the beginning of `rest`; `None` if it is longer.
     pub(crate) fn split_off(index: LogIndex, rest: &'a [u8]) -> Option<Self> {
-        let header = rest.get(..HEADER_BYTES)?;
-        let payload_bytes = u32::from_le_bytes(header[4..8].try_into().ok()?);
-        let end = HEADER_BYTES.checked_add(usize::try_from(payload_bytes).ok()?)?;
-        Some(Self { index, bytes: rest.get(..end)? })
+        Some(Self { index, bytes: rest.get(..stated_bytes(rest)?)? })
     }
 
     /// The length of the frame.

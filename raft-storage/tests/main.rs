@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod directory;
 mod history;
+mod large_entries;
 mod long_logs;
 mod setup;
 mod shared_log;

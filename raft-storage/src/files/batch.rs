@@ -1,11 +1,15 @@
 //! Batches: what is written at once, with one checksum.
 
+use std::io::IoSlice;
+
 use raft_core::ports::StoreError;
 use raft_core::{BrokenMark, Entry, HardState, LogIndex};
 use serde::{Deserialize, Serialize};
 
+use super::segment::Segment;
+use super::window::{WINDOW_BYTES, Window};
 use crate::change::BaseRecord;
-use crate::frame;
+use crate::frame::{self, CheckedFrame, Frame};
 use crate::summary::LogSummary;
 
 /// No log reaches it in thousands of years. A larger number is damage: the ones after it would overflow.
@@ -16,6 +20,12 @@ const HEADER_BYTES: usize = 28;
 const ALIGNMENT: usize = 8;
 /// Frames that are found and read together. A read in the middle costs as much as all of them.
 const RUN_BYTES: usize = 64 << 10;
+/// A longer command is written from the memory of its entry.
+const COPIED_BYTES_MAX: usize = 2 << 10;
+/// A writer keeps at most this much memory between batches.
+const BUFFER_BYTES_MAX: usize = 256 << 10;
+/// The checksum covers the bytes of a batch from here on.
+const CHECKED_FROM: usize = 12;
 
 /// The random number that every batch of one log begins with. Clients do not know it, so no command
 /// contains what looks like a batch.
@@ -60,14 +70,13 @@ pub(super) struct BatchWriter {
 }
 
 impl BatchWriter {
-    /// Encodes a batch. Returns its bytes, a multiple of the alignment, and the runs of its frames.
-    pub(super) fn encode<'e>(
-        &mut self,
+    pub(super) fn encode<'a>(
+        &'a mut self,
         mark: Mark,
         sequence: u64,
         head: &Head,
-        entries: impl Iterator<Item = &'e Entry>,
-    ) -> Result<(&[u8], &[FrameRun]), StoreError> {
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Result<EncodedBatch<'a>, StoreError> {
         self.runs.clear();
         let mut bytes = std::mem::take(&mut self.bytes);
         bytes.clear();
@@ -75,78 +84,185 @@ impl BatchWriter {
         self.bytes = postcard::to_extend(head, bytes)
             .expect("a head always serializes into a growing buffer");
         let head_bytes = self.bytes.len() - HEADER_BYTES;
+        let (mut commands, mut commands_bytes) = (Vec::new(), 0);
         for entry in entries {
-            let from = self.bytes.len();
-            frame::push(&mut self.bytes, entry)?;
-            extend_runs(&mut self.runs, entry.index(), from, self.bytes.len());
+            let from = self.bytes.len() + commands_bytes;
+            let command = frame::push_without_command(&mut self.bytes, entry)?;
+            if command.len() > COPIED_BYTES_MAX {
+                commands.push((self.bytes.len(), command));
+                commands_bytes += command.len();
+            } else {
+                self.bytes.extend_from_slice(command);
+            }
+            extend_runs(&mut self.runs, entry.index(), from, self.bytes.len() + commands_bytes);
         }
-        let length = length_of(self.bytes.len())?;
+        let unpadded_bytes = self.bytes.len() + commands_bytes;
+        let length = length_of(unpadded_bytes)?;
         self.bytes[..8].copy_from_slice(&mark.0.to_le_bytes());
         self.bytes[12..16].copy_from_slice(&length.to_le_bytes());
         self.bytes[16..24].copy_from_slice(&sequence.to_le_bytes());
         self.bytes[24..28].copy_from_slice(&length_of(head_bytes)?.to_le_bytes());
-        let crc = crc32c::crc32c(&self.bytes[12..]);
+        let crc = parts(&self.bytes, &commands, CHECKED_FROM).fold(0, crc32c::crc32c_append);
         self.bytes[8..12].copy_from_slice(&crc.to_le_bytes());
-        self.bytes.resize(self.bytes.len().next_multiple_of(ALIGNMENT), 0);
-        Ok((&self.bytes, &self.runs))
+        let len_bytes = unpadded_bytes.next_multiple_of(ALIGNMENT);
+        self.bytes.resize(len_bytes - commands_bytes, 0);
+        Ok(EncodedBatch {
+            len_bytes: len_bytes as u64,
+            runs: &self.runs,
+            copied: &self.bytes,
+            commands,
+        })
+    }
+
+    /// Frees the memory that a large batch has needed.
+    pub(super) fn release_large_buffer(&mut self) {
+        if self.bytes.capacity() > BUFFER_BYTES_MAX {
+            *self = Self::default();
+        }
     }
 }
 
-/// A batch that was read, with a verified checksum.
+/// A batch that is ready to be written.
 #[derive(Debug)]
-pub(super) struct Batch<'a> {
+pub(super) struct EncodedBatch<'a> {
+    /// A multiple of the alignment.
+    pub(super) len_bytes: u64,
+    pub(super) runs: &'a [FrameRun],
+    /// All bytes but the long commands.
+    copied: &'a [u8],
+    /// The long commands, each with its place in `copied`.
+    commands: Vec<(usize, &'a [u8])>,
+}
+
+impl EncodedBatch<'_> {
+    pub(super) fn write(&self, segment: &Segment, at: u64) -> Result<(), StoreError> {
+        if self.commands.is_empty() {
+            return segment.write(self.copied, at);
+        }
+        segment.write_parts(&mut self.parts().map(IoSlice::new).collect::<Vec<_>>(), at)
+    }
+
+    /// Its bytes, in order.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &[u8]> {
+        parts(self.copied, &self.commands, 0)
+    }
+}
+
+/// The copied bytes from `from` on, with the commands in their places.
+fn parts<'a>(
+    copied: &'a [u8],
+    commands: &[(usize, &'a [u8])],
+    mut from: usize,
+) -> impl Iterator<Item = &'a [u8]> {
+    let end = &copied[commands.last().map_or(from, |&(at, _)| at)..];
+    let up_to = move |&(at, command)| [&copied[std::mem::replace(&mut from, at)..at], command];
+    commands.iter().flat_map(up_to).chain([end])
+}
+
+/// A batch in a segment, with a verified checksum. It may be too large for memory.
+#[derive(Debug)]
+pub(super) struct Batch {
     pub(super) sequence: u64,
-    /// Without padding.
-    bytes: &'a [u8],
+    /// Where it begins in the segment.
+    at: u64,
+    unpadded_bytes: usize,
     frames_from: usize,
 }
 
-impl<'a> Batch<'a> {
-    /// The batch at the beginning of `bytes`; `None` if there is no intact one.
-    pub(super) fn read(mark: Mark, bytes: &'a [u8]) -> Option<Self> {
-        let header = bytes.get(..HEADER_BYTES)?;
-        if header[..8] != mark.0.to_le_bytes() {
+impl Batch {
+    /// The batch at this byte of a segment; `None` if there is no intact one with at least this sequence number.
+    pub(super) fn read(
+        mark: Mark,
+        window: &mut Window<'_>,
+        at: u64,
+        sequence_min: u64,
+    ) -> Result<Option<Self>, StoreError> {
+        let stated = Self::stated(mark, window.read(at, HEADER_BYTES)?, at).filter(|(batch, _)| {
+            (sequence_min..=SEQUENCE_MAX).contains(&batch.sequence)
+                && batch.frames_from <= batch.unpadded_bytes
+                && at + batch.unpadded_bytes as u64 <= window.file_bytes()
+        });
+        let Some((batch, stated_crc)) = stated else { return Ok(None) };
+        let mut crc = 0;
+        for from in (0..batch.unpadded_bytes).step_by(WINDOW_BYTES) {
+            let part =
+                window.read(at + from as u64, WINDOW_BYTES.min(batch.unpadded_bytes - from))?;
+            crc = crc32c::crc32c_append(crc, &part[CHECKED_FROM.saturating_sub(from)..]);
+        }
+        Ok((crc == stated_crc).then_some(batch))
+    }
+
+    /// The batch and the checksum that a header states.
+    fn stated(mark: Mark, header: &[u8], at: u64) -> Option<(Self, u32)> {
+        if header.len() < HEADER_BYTES || header[..8] != mark.0.to_le_bytes() {
             return None;
         }
         let number = |at: usize| Some(u32::from_le_bytes(header.get(at..at + 4)?.try_into().ok()?));
-        let bytes = bytes.get(..usize::try_from(number(12)?).ok()?)?;
+        let unpadded_bytes = usize::try_from(number(12)?).ok()?;
         let frames_from = HEADER_BYTES.checked_add(usize::try_from(number(24)?).ok()?)?;
-        if frames_from > bytes.len() || crc32c::crc32c(&bytes[12..]) != number(8)? {
-            return None;
-        }
         let sequence = u64::from_le_bytes(header[16..24].try_into().ok()?);
-        (sequence <= SEQUENCE_MAX).then_some(Self { sequence, bytes, frames_from })
+        Some((Self { sequence, at, unpadded_bytes, frames_from }, number(8)?))
     }
 
     /// The bytes up to the next batch.
     pub(super) const fn len_bytes(&self) -> usize {
-        self.bytes.len().next_multiple_of(ALIGNMENT)
+        self.unpadded_bytes.next_multiple_of(ALIGNMENT)
     }
 
-    pub(super) fn head(&self) -> Result<Head, StoreError> {
-        postcard::from_bytes(&self.bytes[HEADER_BYTES..self.frames_from]).map_err(|error| {
-            StoreError::Corrupt {
-                what: format!("batch {} of the log", self.sequence),
-                detail: format!("{error}; run the release that wrote it, or a later one"),
-            }
+    pub(super) fn head(&self, window: &mut Window<'_>) -> Result<Head, StoreError> {
+        let head = &window.read(self.at, self.frames_from)?[HEADER_BYTES..];
+        postcard::from_bytes(head).map_err(|error| StoreError::Corrupt {
+            what: format!("batch {} of the log", self.sequence),
+            detail: format!("{error}; run the release that wrote it, or a later one"),
         })
     }
 
-    /// The bytes of the frames, and where they begin.
-    pub(super) fn frames(&self) -> (&'a [u8], usize) {
-        (&self.bytes[self.frames_from..], self.frames_from)
+    /// Verifies and visits the frames, with one in memory at a time. Returns their runs and their last index.
+    pub(super) fn frames(
+        &self,
+        window: &mut Window<'_>,
+        first: LogIndex,
+        mut visit: impl FnMut(&CheckedFrame<'_>) -> Result<(), StoreError>,
+    ) -> Result<(Vec<FrameRun>, Option<LogIndex>), StoreError> {
+        let (mut runs, mut last, mut from) = (Vec::new(), None, self.frames_from);
+        while from < self.unpadded_bytes {
+            let (index, at) = (last.map_or(first, LogIndex::next), self.at + from as u64);
+            let stated = frame::stated_bytes(window.read(at, frame::HEADER_BYTES)?);
+            let bytes = stated.filter(|&bytes| bytes <= self.unpadded_bytes - from).unwrap_or(0);
+            let Some(frame) = Frame::split_off(index, window.read(at, bytes)?) else {
+                return Err(frame::damaged(index, "its batch ends before it is complete"));
+            };
+            visit(&frame.check()?)?;
+            extend_runs(&mut runs, index, from, from + bytes);
+            (last, from) = (Some(index), from + bytes);
+        }
+        Ok((runs, last))
     }
 }
 
-/// Whether an intact batch after the one with this sequence number begins anywhere in these bytes, which
-/// begin where a batch could.
-pub(super) fn holds_batch_after(mark: Mark, sequence: u64, bytes: &[u8]) -> bool {
-    let mut places = (0..bytes.len()).step_by(ALIGNMENT);
-    places.any(|at| Batch::read(mark, &bytes[at..]).is_some_and(|batch| batch.sequence > sequence))
+/// Whether an intact batch after the one with this sequence number begins at `from` or later.
+pub(super) fn holds_batch_after(
+    mark: Mark,
+    sequence: u64,
+    window: &mut Window<'_>,
+    from: u64,
+) -> Result<bool, StoreError> {
+    for part_at in (from..window.file_bytes()).step_by(WINDOW_BYTES) {
+        let (words, _) = window.read(part_at, WINDOW_BYTES)?.as_chunks::<ALIGNMENT>();
+        let marks = words.iter().enumerate().filter(|(_, word)| **word == mark.0.to_le_bytes());
+        let places: Vec<_> =
+            marks.map(|(number, _)| part_at + (number * ALIGNMENT) as u64).collect();
+        for at in places {
+            if Batch::read(mark, window, at, sequence + 1)?.is_some() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// Adds a frame to the runs of a batch.
-pub(super) fn extend_runs(runs: &mut Vec<FrameRun>, index: LogIndex, from: usize, to: usize) {
+fn extend_runs(runs: &mut Vec<FrameRun>, index: LogIndex, from: usize, to: usize) {
     match runs.last_mut() {
         Some(run) if run.to - run.from < RUN_BYTES => run.to = to,
         Some(_) | None => runs.push(FrameRun { first: index, from, to }),
@@ -198,21 +314,37 @@ mod tests {
     }
 
     fn written(sequence: u64) -> (Vec<u8>, Vec<FrameRun>) {
-        let mut writer = BatchWriter::default();
-        let (bytes, runs) =
-            writer.encode(MARK, sequence, &Head::End, entries().iter()).expect("encodes");
-        (bytes.to_vec(), runs.to_vec())
+        let (mut writer, entries) = (BatchWriter::default(), entries());
+        let batch = writer.encode(MARK, sequence, &Head::End, entries.iter()).expect("encodes");
+        (batch.parts().flatten().copied().collect(), batch.runs.to_vec())
+    }
+
+    fn segment(bytes: &[u8]) -> Segment {
+        let segment = Segment::create(tempfile::tempdir().unwrap().path(), 0).unwrap();
+        segment.write(bytes, 0).unwrap();
+        segment
+    }
+
+    fn read(mark: Mark, bytes: &[u8]) -> Option<Batch> {
+        Batch::read(mark, &mut Window::new(&segment(bytes)).unwrap(), 0, 0).unwrap()
     }
 
     #[test]
     fn a_batch_is_read_back_with_its_frames_in_runs() {
         let (bytes, runs) = written(5);
-        let batch = Batch::read(MARK, &bytes).expect("intact");
+        let mut sealed = bytes.clone();
+        seal(MARK, &mut sealed);
+        assert!(sealed == bytes, "the checksum of the parts is that of the whole");
+        let (batch, segment) = (read(MARK, &bytes).expect("intact"), segment(&bytes));
+        let window = &mut Window::new(&segment).unwrap();
         assert_eq!((batch.sequence, batch.len_bytes()), (5, bytes.len()));
-        assert_eq!(batch.head().unwrap(), Head::End);
+        assert_eq!(batch.head(window).unwrap(), Head::End);
         let firsts: Vec<_> = runs.iter().map(|run| run.first.get()).collect();
         assert_eq!(firsts, [7, 11], "a run ends after 64 KiB");
-        assert_eq!((runs[0].from, runs[0].to), (batch.frames().1, runs[1].from));
+        assert_eq!(
+            batch.frames(window, LogIndex(7), |_| Ok(())).unwrap(),
+            (runs, Some(LogIndex(11)))
+        );
     }
 
     #[test]
@@ -221,17 +353,19 @@ mod tests {
         for at in (0..bytes.len() - ALIGNMENT).step_by(997).chain(0..HEADER_BYTES) {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1;
-            assert!(Batch::read(MARK, &damaged).is_none(), "byte {at}");
+            assert!(read(MARK, &damaged).is_none(), "byte {at}");
         }
-        assert!(Batch::read(Mark(1), &bytes).is_none());
-        assert!(Batch::read(MARK, &bytes[..bytes.len() - ALIGNMENT]).is_none());
+        assert!(read(Mark(1), &bytes).is_none());
+        assert!(read(MARK, &bytes[..bytes.len() - ALIGNMENT]).is_none());
     }
 
     #[test]
     fn only_later_batches_are_found_behind_damage() {
-        let mut bytes = vec![0xff; 1024];
+        let mut bytes = vec![0xff; 2 * WINDOW_BYTES - ALIGNMENT];
         bytes.extend(written(5).0);
-        assert!(holds_batch_after(MARK, 4, &bytes));
-        assert!(!holds_batch_after(MARK, 5, &bytes));
+        let segment = segment(&bytes);
+        let window = &mut Window::new(&segment).unwrap();
+        assert!(holds_batch_after(MARK, 4, window, 0).unwrap());
+        assert!(!holds_batch_after(MARK, 5, window, 0).unwrap());
     }
 }

@@ -108,7 +108,7 @@ pub(crate) fn samples() -> Vec<Vec<u8>> {
         let mut bytes = Vec::new();
         for ((head, entries), sequence) in changes.iter().zip(first_sequence..) {
             let batch = writer.encode(Mark(0), sequence, head, entries.iter());
-            bytes.extend_from_slice(batch.expect("a short batch").0);
+            bytes.extend(batch.expect("a short batch").parts().flatten());
         }
         bytes
     };

@@ -86,6 +86,8 @@ impl Index {
         while self.runs.get(1).is_some_and(|next| next.first <= base.next()) {
             self.runs.pop_front();
         }
+        // The log may have been long, for a follower that was down.
+        self.runs.shrink_to(4 * self.runs.len().max(1 << 10));
         if self.end <= base.next() {
             *self = Self::without_places(base, base);
         }

@@ -21,6 +21,11 @@ const RESERVE_BYTES: u64 = 1 << 20;
 /// A segment grows by this many zeros beyond a batch, or by a quarter of a small one. The syncs of the batches
 /// that overwrite them write no metadata of the file system.
 const GROWTH_BYTES: u64 = 256 << 10;
+/// A batch is large from this size on, or with so many bytes for each entry.
+const LARGE_BATCH_BYTES: u64 = GROWTH_BYTES / 2;
+const LARGE_ENTRY_BYTES: u64 = 8 << 10;
+/// No zeros follow so many batches from a large one on: the next large one would be written to the disk twice.
+const BATCHES_WITHOUT_ZEROS: u64 = 16;
 
 /// The log as the writer needs it.
 #[derive(Debug, Default)]
@@ -38,6 +43,8 @@ pub(super) struct Log {
     pub(super) offset: u64,
     /// The length of the last segment's file.
     pub(super) file_bytes: u64,
+    /// The sequence number of the first batch that zeros may follow.
+    pub(super) zeros_from: u64,
     /// Segments that hold no part of the log, the longest unused one first.
     pub(super) unused: VecDeque<Segment>,
     /// The number of the next file.
@@ -74,6 +81,7 @@ impl Log {
         };
         self.compacted = None;
         self.write(shared, &head, &change)?;
+        self.writer.release_large_buffer();
         change.update_memberships(&mut self.memberships);
         self.broken = change.broken.cloned().or_else(|| self.broken.take());
         self.release(shared);
@@ -116,17 +124,21 @@ impl Log {
         change: &Change<'_>,
     ) -> Result<(), StoreError> {
         let entries = change.entries.iter().copied();
-        let (bytes, runs) = self.writer.encode(shared.mark, self.sequence, head, entries)?;
+        let batch = self.writer.encode(shared.mark, self.sequence, head, entries)?;
         let segment = self.segments.back().expect("a recovered log has a segment");
-        let end = self.offset + bytes.len() as u64;
+        let end = self.offset + batch.len_bytes;
+        let count = change.entries.len().max(1) as u64;
+        if batch.len_bytes >= LARGE_BATCH_BYTES.min(count * LARGE_ENTRY_BYTES) {
+            self.zeros_from = self.sequence + BATCHES_WITHOUT_ZEROS;
+        }
         // The segments of a longer log are removed again: zeros would double what is written.
         let is_kept = self.segments.len() <= self.options.segments_min;
-        if end > self.file_bytes && is_kept {
+        if end > self.file_bytes && is_kept && self.sequence >= self.zeros_from {
             let segment_bytes = self.options.segment_bytes;
             self.file_bytes = (end + GROWTH_BYTES.min(segment_bytes / 4)).min(segment_bytes);
-            segment.write_zeros(self.offset, self.file_bytes)?;
+            segment.write_zeros(end, self.file_bytes)?;
         }
-        segment.write(bytes, self.offset)?;
+        batch.write(segment, self.offset)?;
         segment.sync()?;
         shared.last_sync.record(self.sequence)?;
         let mut index = shared.index();
@@ -134,7 +146,7 @@ impl Log {
             index.truncate(from);
         }
         if let Some(last) = change.entries.last() {
-            index.append(segment, self.offset, runs, last.index());
+            index.append(segment, self.offset, batch.runs, last.index());
         }
         if let Some(record) = &change.base {
             index.set_base(record.base.index);
@@ -158,17 +170,17 @@ impl Log {
             hard_state: self.outline.hard_state,
             broken: self.broken.clone(),
         };
-        let (bytes, _) = self.writer.encode(shared.mark, self.sequence, &head, iter::empty())?;
-        segment.write(bytes, 0)?;
+        let batch = self.writer.encode(shared.mark, self.sequence, &head, iter::empty())?;
+        batch.write(&segment, 0)?;
         segment.sync()?;
         // The summary contains the new base.
         self.compacted = None;
-        let written_bytes = bytes.len() as u64;
+        let written_bytes = batch.len_bytes;
         if let Some(full) = self.segments.back() {
             // Without a sync: it only shows the loss of the next segment.
-            let (bytes, _) =
+            let batch =
                 self.writer.encode(shared.mark, self.sequence, &Head::End, iter::empty())?;
-            full.write(bytes, self.offset)?;
+            batch.write(full, self.offset)?;
         }
         self.file_bytes = segment.len_bytes()?;
         self.segments.push_back(Arc::new(segment));

@@ -8,7 +8,8 @@
 //! | `segments/NUMBER` | a segment of the log |
 //!
 //! # Segments
-//! A segment is a file that grows in steps of zeros, which batches overwrite. So most syncs write the new bytes
+//! A segment is a file. While batches are small, it grows in steps of zeros, which they overwrite.
+//! So most syncs write the new bytes
 //! and no metadata of the file system. Once no entry of a segment is part of the log any more, the file is used
 //! again, the longest unused one first. A file is created only if none is unused.
 //!
@@ -45,6 +46,7 @@ mod read;
 mod recover;
 mod segment;
 mod shared;
+mod window;
 
 use std::sync::Arc;
 

@@ -144,8 +144,8 @@ fn create_first_segment(mark: Mark, directory: &Path) -> Result<(), StoreError> 
         broken: None,
     };
     let mut writer = BatchWriter::default();
-    let (bytes, _) = writer.encode(mark, 1, &head, iter::empty())?;
+    let batch = writer.encode(mark, 1, &head, iter::empty())?;
     let first = Segment::create(directory, 0)?;
-    first.write(bytes, 0)?;
+    batch.write(&first, 0)?;
     first.sync()
 }

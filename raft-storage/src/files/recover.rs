@@ -5,14 +5,14 @@ use std::sync::Arc;
 use raft_core::ports::StoreError;
 use raft_core::{LogIndex, Recovered, TermRuns};
 
-use super::batch::{Batch, FrameRun, Head, Mark, extend_runs, holds_batch_after};
+use super::batch::{Batch, Head, Mark, holds_batch_after};
 use super::index::Index;
 use super::log::Log;
 use super::options::FileLogOptions;
 use super::segment::Segment;
 use super::shared::Shared;
+use super::window::{WINDOW_BYTES, Window};
 use crate::change::{BaseRecord, update_memberships};
-use crate::frame::{self, CheckedFrame, Frame};
 use crate::outline::LogOutline;
 use crate::recovery::{self, contradiction, gap};
 
@@ -25,8 +25,7 @@ pub(super) fn recover(
     let mut started = Vec::new();
     for segment in Segment::open_all(&shared.segments())? {
         log.next_number = log.next_number.max(segment.number() + 1);
-        let bytes = segment.read_all()?;
-        match Batch::read(shared.mark, &bytes) {
+        match Batch::read(shared.mark, &mut Window::new(&segment)?, 0, 0)? {
             Some(batch) => started.push((batch.sequence, segment)),
             None => log.unused.push_back(segment),
         }
@@ -44,6 +43,7 @@ pub(super) fn recover(
         let mut next = replay.take().unwrap_or_else(|| Replay::beginning_at(sequence));
         match next.read(shared.mark, &segment) {
             Ok(()) => replay = Some(next),
+            Err(error @ StoreError::Io { .. }) => return Err(error),
             Err(error) => damage = Some(error),
         }
         log.segments.push_back(segment);
@@ -64,7 +64,10 @@ pub(super) fn recover(
     if let Some(segment) = log.segments.back() {
         log.file_bytes = segment.len_bytes()?;
         // A file that grows may end within the padding of the batch.
-        segment.write(&segment.read(last_batch_at, offset.min(log.file_bytes))?, last_batch_at)?;
+        let end = offset.min(log.file_bytes);
+        for at in (last_batch_at..end).step_by(WINDOW_BYTES) {
+            segment.write(&segment.read(at, end.min(at + WINDOW_BYTES as u64))?, at)?;
+        }
         segment.sync()?;
     }
     log.outline = LogOutline { terms: recovered.terms.clone(), hard_state: recovered.hard_state };
@@ -111,13 +114,12 @@ impl Replay {
 
     /// Reads the batches of the next segment.
     fn read(&mut self, mark: Mark, segment: &Arc<Segment>) -> Result<(), StoreError> {
-        let bytes = segment.read_all()?;
+        let window = &mut Window::new(segment)?;
         (self.offset, self.is_ended) = (0, false);
-        let mut rest = &bytes[..];
-        while let Some(batch) = Batch::read(mark, rest)
+        while let Some(batch) = Batch::read(mark, window, self.offset, self.sequence)?
             && batch.sequence == self.sequence
         {
-            match batch.head()? {
+            match batch.head(window)? {
                 Head::Beginning { summary, hard_state, broken } => {
                     let falls = || contradiction("the terms of its summary fall".to_owned());
                     let terms = summary.terms().ok_or_else(falls)?;
@@ -137,9 +139,11 @@ impl Replay {
                     self.recovered.hard_state = hard_state.unwrap_or(self.recovered.hard_state);
                     let kept = self.recovered.broken.take().filter(|_| !is_fixed);
                     self.recovered.broken = broken.or(kept);
-                    let (runs, frames) = frames_of(&batch, first)?;
-                    let places = (segment, self.offset, &runs[..]);
-                    self.change_entries(base.as_ref(), truncate_from, places, &frames)?;
+                    self.remove_entries(base.as_ref(), truncate_from);
+                    self.add_entries(segment, window, &batch, first)?;
+                    if let Some(record) = base {
+                        self.index.set_base(record.base.index);
+                    }
                 }
                 Head::End => {
                     self.is_ended = true;
@@ -149,9 +153,8 @@ impl Replay {
             self.sequence += 1;
             self.last_batch_at = self.offset;
             self.offset += batch.len_bytes() as u64;
-            rest = rest.get(batch.len_bytes()..).unwrap_or_default();
         }
-        if holds_batch_after(mark, self.sequence, rest) {
+        if holds_batch_after(mark, self.sequence, window, self.offset)? {
             let detail = format!(
                 "batch {} in {} does not verify, and later ones follow it",
                 self.sequence,
@@ -162,20 +165,11 @@ impl Replay {
         Ok(())
     }
 
-    fn change_entries(
-        &mut self,
-        new_base: Option<&BaseRecord>,
-        truncate_from: Option<LogIndex>,
-        (segment, batch_at, runs): (&Arc<Segment>, u64, &[FrameRun]),
-        frames: &[CheckedFrame<'_>],
-    ) -> Result<(), StoreError> {
+    fn remove_entries(&mut self, new_base: Option<&BaseRecord>, truncate_from: Option<LogIndex>) {
         let recovered = &mut self.recovered;
         if let Some(from) = truncate_from {
             recovered.terms.truncate_from(from.max(recovered.base.index.next()));
             self.index.truncate(from);
-        }
-        if let Some(last) = frames.last() {
-            self.index.append(segment, batch_at, runs, last.id.index);
         }
         if let Some(record) = new_base {
             recovered.base = record.base;
@@ -184,37 +178,29 @@ impl Replay {
             } else {
                 recovered.terms = TermRuns::starting_after(record.base);
             }
-            self.index.set_base(record.base.index);
         }
         update_memberships(&mut recovered.memberships, truncate_from, new_base, [].into_iter());
-        // A reset keeps the entry at its base among those that are written with it.
-        let base = recovered.base.index;
-        frames
-            .iter()
-            .filter(|frame| frame.id.index > base)
-            .try_for_each(|frame| recovery::add_entry(frame, recovered))
     }
-}
 
-/// The frames of a batch, verified, and the runs that they form.
-fn frames_of<'a>(
-    batch: &Batch<'a>,
-    first: LogIndex,
-) -> Result<(Vec<FrameRun>, Vec<CheckedFrame<'a>>), StoreError> {
-    let (mut rest, mut at) = batch.frames();
-    let (mut runs, mut frames) = (Vec::new(), Vec::new());
-    let mut index = first;
-    while !rest.is_empty() {
-        let Some(frame) = Frame::split_off(index, rest) else {
-            return Err(frame::damaged(index, "its batch ends before it is complete"));
-        };
-        frames.push(frame.check()?);
-        extend_runs(&mut runs, index, at, at + frame.len_bytes());
-        rest = &rest[frame.len_bytes()..];
-        at += frame.len_bytes();
-        index = index.next();
+    fn add_entries(
+        &mut self,
+        segment: &Arc<Segment>,
+        window: &mut Window<'_>,
+        batch: &Batch,
+        first: LogIndex,
+    ) -> Result<(), StoreError> {
+        let (runs, last) = batch.frames(window, first, |frame| {
+            // A reset keeps the entry at its base among those that are written with it.
+            if frame.id.index <= self.recovered.base.index {
+                return Ok(());
+            }
+            recovery::add_entry(frame, &mut self.recovered)
+        })?;
+        if let Some(last) = last {
+            self.index.append(segment, self.offset, &runs, last);
+        }
+        Ok(())
     }
-    Ok((runs, frames))
 }
 
 fn lost_segment(sequence: u64) -> StoreError {

@@ -1,7 +1,7 @@
 //! The files of a log.
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -63,11 +63,6 @@ impl Segment {
         Ok(self.file.metadata().map_err(|error| self.failed("reading", error))?.len())
     }
 
-    /// The whole content.
-    pub(super) fn read_all(&self) -> Result<Vec<u8>, StoreError> {
-        self.read(0, self.len_bytes()?)
-    }
-
     /// The bytes from `from` to `to`.
     pub(super) fn read(&self, from: u64, to: u64) -> Result<Vec<u8>, StoreError> {
         let mut bytes = vec![0; usize::try_from(to - from).unwrap_or(usize::MAX)];
@@ -79,6 +74,25 @@ impl Segment {
 
     pub(super) fn write(&self, bytes: &[u8], at: u64) -> Result<(), StoreError> {
         self.file.write_all_at(bytes, at).map_err(|error| self.failed("writing", error))
+    }
+
+    /// Writes the parts one after another. Only this call uses the position of the file.
+    pub(super) fn write_parts(
+        &self,
+        mut parts: &mut [IoSlice<'_>],
+        at: u64,
+    ) -> Result<(), StoreError> {
+        let (mut file, failed) = (&self.file, |error| self.failed("writing", error));
+        file.seek(SeekFrom::Start(at)).map_err(failed)?;
+        while !parts.is_empty() {
+            match file.write_vectored(parts) {
+                Ok(0) => return Err(failed(io::ErrorKind::WriteZero.into())),
+                Ok(written) => IoSlice::advance_slices(&mut parts, written),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(failed(error)),
+            }
+        }
+        Ok(())
     }
 
     /// Writes zeros from `from` to `to`.
