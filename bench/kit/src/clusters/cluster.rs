@@ -11,6 +11,7 @@ use raft_core::{ClusterId, NodeId};
 use raft_server_client::loopback_ports::LoopbackPorts;
 use raft_server_client::{Client, ClientConfig, Retry};
 use raft_server_protocol::certificates::{Authority, Validity};
+use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -192,6 +193,18 @@ impl Cluster {
         let issued = self.authority.issue(holder, validity).expect("the holder has a valid name");
         let TlsFiles { certificate, key, .. } = self.tls_files(name);
         issued.write(&certificate, &key).expect("the directory is writable");
+    }
+
+    /// Writes a certificate for the loopback address, as etcd's nodes and clients need it, with an authority of its own.
+    pub fn certify_loopback(&self) -> anyhow::Result<TlsFiles> {
+        let files = TlsFiles { ca: self.path("loopback-ca.pem"), ..self.tls_files("loopback") };
+        let authority = Template::cluster_authority("loopback authority").self_signed()?;
+        fs::write(&files.ca, authority.pem())?;
+        let issued =
+            Template::new("loopback").names(&["127.0.0.1"]).signed_by(&authority.into_issuer())?;
+        fs::write(&files.certificate, issued.pem())?;
+        fs::write(&files.key, issued.key_pem())?;
+        Ok(files)
     }
 
     /// The files of [`Cluster::certify`].

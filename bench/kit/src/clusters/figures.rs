@@ -39,6 +39,8 @@ pub struct Figures {
     pub written_bytes: f64,
     /// The most resident memory that a node has had since its start.
     pub memory_mib: f64,
+    /// The resident memory of the largest node after some idle time; `None` without that.
+    pub idle_memory_mib: Option<f64>,
     /// The part of the processors' time that the host of a virtual machine has withheld.
     pub stolen_percent: f64,
     /// For each node, the name and the microseconds of CPU time of each thread.

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::plan::{Case, Work};
+use crate::case::{Case, Work};
 
 const EVENT_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -50,7 +50,7 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
         anyhow::Ok(Figures::of(&round.latencies.take(), load.started().elapsed()))
     };
     let measured = async {
-        write_for(case.work.warm_up()).await?;
+        write_for(case.work.shape().warm_up).await?;
         let meter = Meter::start(&cluster.processes)?;
         write_for(case.measured).await?.using(meter.used()?)
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bench_kit::Figures;
 
-use crate::plan::Case;
+use crate::case::Case;
 
 /// The figures of each case by turn. A turn that has failed is missing.
 pub(crate) type Measured = BTreeMap<Case, BTreeMap<usize, Figures>>;

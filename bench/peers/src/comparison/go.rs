@@ -9,34 +9,26 @@ use anyhow::{Context, ensure};
 use bench_kit::{Figures, Meter, PATIENCE, Process};
 use peers_bench::cluster::Cluster;
 
-use crate::plan::{Case, KEYS, Work};
+use crate::case::{Case, Shape, Work};
 
 pub(crate) fn run(program: &Path, case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
-    let work = match case.work {
-        Work::Reads => "get",
-        Work::OwnStreams => "watch",
-        Work::SharedStreams => "shared-watch",
-        Work::Kubernetes => "kubernetes",
-        Work::Idle | Work::Writes | Work::NewKeys | Work::MediumValues | Work::LargeValues => "put",
-    };
-    let keys = if case.work.creates_keys() { 0 } else { KEYS };
+    let Shape { go_work, keys, value_bytes, warm_up, .. } = case.work.shape();
+    let nodes =
+        if case.work == Work::FollowerEvent { &cluster.members() } else { &cluster.targets };
+    let urls: Vec<_> = nodes.iter().map(|&node| cluster.load_url(node)).collect();
     let time = |time: Duration| format!("{}us", time.as_micros());
     let mut command = Command::new(program);
     command
-        .args([
-            "-endpoint",
-            &cluster.url(cluster.leader),
-            "-work",
-            work,
-            "-keys",
-            &keys.to_string(),
-        ])
+        .args(["-endpoint", &urls.join(","), "-work", go_work, "-keys", &keys.to_string()])
         .args(["-clients", &case.clients.to_string()])
         .args(["-connections", &case.connections().to_string()])
-        .args(["-value-bytes", &case.work.value_bytes().to_string()])
-        .args(["-warm-up", &time(case.work.warm_up()), "-measured", &time(case.measured)])
+        .args(["-value-bytes", &value_bytes.to_string()])
+        .args(["-warm-up", &time(warm_up), "-measured", &time(case.measured)])
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
+    for (flag, file) in ["-cacert", "-cert", "-key"].iter().zip(cluster.tls.iter().flatten()) {
+        command.arg(flag).arg(file);
+    }
     let mut generator = Process::start(&mut command)?;
     let output = generator.stdout.take().expect("its output is a pipe");
     let figures = follow(BufReader::new(output), cluster)?;

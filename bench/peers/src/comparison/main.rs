@@ -1,10 +1,11 @@
 //! Measures `raft-server` and etcd side by side on this machine, in alternating turns, and prints the
-//! medians and their ratios. Three nodes each, and clients in a closed loop that are connected to the leader;
+//! medians and their ratios. Three nodes each, and clients in a closed loop that are spread over the members;
 //! both sync each batch.
 //!
-//! The etcd port of `raft-server` is measured with the same two clients as etcd, without TLS. The native
+//! The etcd port of `raft-server` is measured with the same flags and the same two clients as etcd. The native
 //! protocol is measured as by `load`, over QUIC with mutual TLS.
 
+mod case;
 mod fan_out;
 mod figures;
 mod go;
@@ -20,15 +21,16 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use bench_kit::report::Report;
 use bench_kit::statistics::order;
-use bench_kit::{Figures, Meter};
+use bench_kit::{Figures, Meter, Setup};
 use clap::Parser;
 use peers_bench::cluster::Cluster;
 use serde_json::json;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep};
 
+use case::{Case, Work};
 use figures::{Measured, Rows};
-use plan::{Args, Case, Program, Subject, System, Work};
+use plan::{Args, Program, Subject, System};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -46,7 +48,7 @@ async fn main() -> anyhow::Result<()> {
         for group in args.groups() {
             for subject in order(subjects.len(), turn).into_iter().map(|place| subjects[place]) {
                 let mut cases = group.clone();
-                cases.retain(|case| args.measures(subject, case.work));
+                cases.retain(|case| args.measures(subject, *case));
                 let Some(first) = cases.first() else { continue };
                 match LocalSet::new().run_until(measure(&args, subject, &cases)).await {
                     Ok(figures) => {
@@ -56,7 +58,7 @@ async fn main() -> anyhow::Result<()> {
                         }
                     }
                     Err(error) => {
-                        let (title, work) = (subject.title(), first.work.name());
+                        let (title, work) = (subject.title(), first.name());
                         failures.push(format!("turn {}, {title}, {work}: {error:#}", turn + 1));
                         eprintln!("{}", failures[failures.len() - 1]);
                     }
@@ -72,12 +74,27 @@ async fn main() -> anyhow::Result<()> {
 
 /// Returns the figures of each case. All run on one new cluster.
 async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Result<Vec<Figures>> {
-    let cluster = match (args.setup(subject.program)?, subject.system.log_store()) {
-        (Some(setup), Some(store)) => return quic::measure(setup, store, cases).await,
-        (Some(setup), None) => Cluster::of_raft_server(setup, |_| ()).await?,
-        (None, _) => Cluster::of_etcd().await?,
+    let environment = cases[0].environment();
+    let choose_log = |node: &mut Command| {
+        node.envs(
+            (subject.system == System::GoRocksdb).then_some(("RAFT_SERVER_LOG_STORE", "rocksdb")),
+        );
     };
-    let go_load = args.go_load.as_deref().filter(|_| subject.system == System::Go);
+    let mut cluster = match (args.setup(subject.program)?, subject.system.log_store()) {
+        (Some(setup), Some(store)) => return quic::measure(setup, store, cases).await,
+        (Some(setup), None) if args.serve => Cluster::of_raft_server(setup, choose_log).await?,
+        (Some(setup), None) => {
+            Cluster::with_etcd_flags(setup, environment, |node| choose_log(node.arg("etcd")))
+                .await?
+        }
+        (None, _) => {
+            Cluster::with_etcd_flags(Setup::new("etcd".into()), environment, |_| ()).await?
+        }
+    };
+    if !args.at_leader {
+        cluster.spread();
+    }
+    let go_load = args.go_load.as_deref().filter(|_| subject.system.is_go());
     let mut all = Vec::new();
     for &case in cases {
         let figures = match (case.work, go_load) {
@@ -86,16 +103,23 @@ async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Resul
             (Work::OwnStreams | Work::SharedStreams, None) => fan_out::run(case, &cluster).await,
             (_, None) => requests::run(case, &cluster).await,
         };
-        all.push(
-            figures.with_context(|| format!("{}, {} clients", case.work.name(), case.clients))?,
-        );
+        let mut figures =
+            figures.with_context(|| format!("{}, {} clients", case.name(), case.clients))?;
+        if case.work == Work::SmallStore {
+            sleep(args.idle_seconds).await;
+            let larger =
+                |most: u64, node| cluster.footprint(node).map(|it| most.max(it.resident_bytes));
+            figures.idle_memory_mib =
+                Some((cluster.processes.ids().try_fold(0, larger)? >> 20) as f64);
+        }
+        all.push(figures);
     }
     Ok(all)
 }
 
 /// A second counts as a request.
 async fn idle(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
-    sleep(case.work.warm_up()).await;
+    sleep(case.work.shape().warm_up).await;
     let (meter, begun) = (Meter::start(&cluster.processes)?, Instant::now());
     sleep(case.measured).await;
     let (used, requests) = (meter.used()?, begun.elapsed().as_secs_f64());
@@ -104,15 +128,15 @@ async fn idle(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
 
 /// Prints the tables, and writes the JSON and the plot.
 fn show(args: &Args, measured: &BTreeMap<Subject, Measured>, etcd: &str) -> anyhow::Result<()> {
-    let (mut report, mut plotted) = (Report::default(), None);
+    let (mut report, mut compared) = (Report::default(), Vec::new());
     for (&subject, ours) in measured.iter().filter(|(it, _)| it.program != Program::Etcd) {
         let Some(theirs) = measured.get(&subject.of_etcd()) else { continue };
         let (rows, title) = (Rows::of(ours, theirs), format!("{}, beside {etcd}", subject.title()));
         for row in &rows.0 {
             report.detail(json!({
                 "system": format!("{:?}", subject.system), "program": format!("{:?}", subject.program),
-                "work": row.case.work.name(), "clients": row.case.clients,
-                "figures": row.ours, "etcd": row.etcd,
+                "work": row.case.name(), "clients": row.case.clients,
+                "condition": format!("{:?}", row.case.condition), "figures": row.ours, "etcd": row.etcd,
             }));
         }
         if subject.program == Program::Current {
@@ -121,7 +145,7 @@ fn show(args: &Args, measured: &BTreeMap<Subject, Measured>, etcd: &str) -> anyh
                 &format!("{title}, medians of {} turns", args.turns),
                 &rows,
             );
-            plotted.get_or_insert((title, rows));
+            compared.push((title, rows));
         } else if let Some(current) =
             measured.get(&Subject { program: Program::Current, ..subject })
         {
@@ -132,9 +156,13 @@ fn show(args: &Args, measured: &BTreeMap<Subject, Measured>, etcd: &str) -> anyh
             report::beside_baseline(&mut report, current, ours);
         }
     }
+    for (title, rows) in &compared {
+        report::behind_etcd(&mut report, title, rows);
+    }
     report.write("peers", Some(args.json.clone()))?;
-    plotted
-        .map_or(Ok(()), |(title, rows)| plot::draw(&args.json.with_extension("svg"), &title, &rows))
+    compared
+        .first()
+        .map_or(Ok(()), |(title, rows)| plot::draw(&args.json.with_extension("svg"), title, rows))
 }
 
 fn etcd_version() -> anyhow::Result<String> {

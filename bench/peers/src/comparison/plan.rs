@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bench_kit::{Location, Setup};
 use clap::{Parser, ValueEnum};
-use peers_bench::client::VALUE_BYTES;
+use peers_bench::cluster::Environment;
+
+use crate::case::{Case, Condition, Work};
 
 /// Measures raft-server and etcd side by side.
 #[derive(Parser, Debug)]
@@ -31,6 +33,15 @@ pub(crate) struct Args {
     /// What the clients do [default: all]
     #[arg(long, value_delimiter = ',')]
     works: Vec<Work>,
+    /// What the servers run under; all but `plain` need the system `go` [default: all, or `plain` with --works]
+    #[arg(long, value_delimiter = ',')]
+    conditions: Vec<Condition>,
+    /// Connect all clients to the leader, and not to all members
+    #[arg(long)]
+    pub(crate) at_leader: bool,
+    /// Start raft-server with `serve`, and not with etcd's flags; leaves out the cases with TLS or delays
+    #[arg(long)]
+    pub(crate) serve: bool,
     /// Numbers of clients of writes, reads and new keys; up to 256 share 16 connections, and more have one each
     #[arg(long, value_delimiter = ',', default_value = "1,256")]
     clients: Vec<NonZero<usize>>,
@@ -43,9 +54,18 @@ pub(crate) struct Args {
     /// Measured time of each case, in seconds
     #[arg(long, default_value = "2", value_parser = seconds)]
     seconds: Duration,
-    /// Measured time of the larger values and of Kubernetes, in seconds; 0 for none
+    /// Measured time of the larger values, of Kubernetes and of the small store, in seconds; 0 for none
     #[arg(long, default_value = "4", value_parser = seconds)]
     large_seconds: Duration,
+    /// Measured time of the overwrites of larger values, in seconds [default: 1.5 times --large-seconds]
+    #[arg(long, value_parser = seconds)]
+    overwrite_seconds: Option<Duration>,
+    /// Measured time of each case under another condition than `plain`, in seconds [default: 0.75 times --seconds]
+    #[arg(long, value_parser = seconds)]
+    condition_seconds: Option<Duration>,
+    /// Time after which the memory of the small store is read again, in seconds
+    #[arg(long, default_value = "5", value_parser = seconds)]
+    pub(crate) idle_seconds: Duration,
     /// File for the figures, as JSON. The plot is written beside it, as SVG
     #[arg(long)]
     pub(crate) json: PathBuf,
@@ -56,6 +76,8 @@ pub(crate) struct Args {
 pub(crate) enum System {
     /// The etcd port, with etcd's Go client
     Go,
+    /// The same with the log in RocksDB
+    GoRocksdb,
     /// The etcd port, with a client that needs little CPU time
     Grpc,
     /// The native protocol, with the log in RocksDB
@@ -79,49 +101,12 @@ pub(crate) struct Subject {
     pub(crate) program: Program,
 }
 
-/// What the clients do.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
-pub(crate) enum Work {
-    /// Nothing; with the system `go`
-    Idle,
-    /// Puts to keys that exist
-    Writes,
-    /// Linearizable gets
-    Reads,
-    /// Puts of a new key each
-    NewKeys,
-    /// Puts of 16 KiB, by 64 clients
-    MediumValues,
-    /// Puts of 1 MiB, by 4 clients
-    LargeValues,
-    /// They watch one key, each in a stream of its own
-    OwnStreams,
-    /// They watch one key, in one stream for each connection
-    SharedStreams,
-    /// The requests of Kubernetes, by 64 clients; with the system `go`
-    Kubernetes,
-}
-
-/// One kind of load.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Case {
-    pub(crate) work: Work,
-    pub(crate) clients: usize,
-    pub(crate) measured: Duration,
-}
-
-/// The keys of writes and reads. They are written before the measurement.
-pub(crate) const KEYS: usize = 10_000;
-/// Up to so many clients share so many connections.
-const SHARING_CLIENTS_MAX: usize = 256;
-const SHARED_CONNECTIONS: usize = 16;
-
 impl Args {
     /// Each system with each of its programs.
     pub(crate) fn subjects(&self) -> Vec<Subject> {
         let mut subjects = BTreeSet::new();
         for &system in &self.systems {
-            if system != System::Go || self.go_load.is_some() {
+            if !system.is_go() || self.go_load.is_some() {
                 let current = Subject { system, program: Program::Current };
                 subjects.extend([current, current.of_etcd()]);
                 let baseline = Subject { system, program: Program::Baseline };
@@ -132,34 +117,37 @@ impl Args {
     }
 
     /// Whether a case is measured with this subject. etcd is measured where there is something to compare.
-    pub(crate) fn measures(&self, subject: Subject, work: Work) -> bool {
+    pub(crate) fn measures(&self, subject: Subject, case: Case) -> bool {
         if subject.program != Program::Etcd {
-            return subject.system.can(work);
+            return subject.system.can(case);
         }
         self.subjects().iter().any(|other| {
             other.program == Program::Current
                 && other.of_etcd() == subject
-                && other.system.can(work)
+                && other.system.can(case)
         })
     }
 
     /// The cases, in groups that share a cluster.
     pub(crate) fn groups(&self) -> Vec<Vec<Case>> {
-        let works = if self.works.is_empty() { Work::value_variants() } else { &self.works };
-        let cases: BTreeSet<Case> = works.iter().flat_map(|&work| self.cases(work)).collect();
+        let conditions = match (&self.conditions[..], &self.works[..]) {
+            ([], []) => Condition::value_variants(),
+            ([], _) => &[Condition::Plain],
+            (chosen, _) => chosen,
+        };
+        let mut cases = BTreeSet::new();
+        for &condition in conditions {
+            let works = match (&self.works[..], condition) {
+                ([], Condition::Plain) => Work::value_variants(),
+                ([], _) => &[Work::Writes, Work::Reads, Work::Kubernetes],
+                (chosen, _) => chosen,
+            };
+            cases.extend(works.iter().flat_map(|&work| self.cases(condition, work)));
+        }
+        cases.retain(|case| !self.serve || case.environment() == Environment::default());
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for case in cases {
-            let group = match case.work {
-                Work::Writes | Work::Reads if case.clients <= SHARING_CLIENTS_MAX => {
-                    (Work::Writes, 0)
-                }
-                Work::Writes | Work::Reads => (Work::Writes, case.clients),
-                Work::Idle | Work::OwnStreams | Work::SharedStreams => (Work::Idle, 0),
-                Work::NewKeys | Work::MediumValues | Work::LargeValues | Work::Kubernetes => {
-                    (case.work, case.clients)
-                }
-            };
-            groups.entry(group).or_default().push(case);
+            groups.entry(case.group()).or_default().push(case);
         }
         groups.into_values().collect()
     }
@@ -175,8 +163,9 @@ impl Args {
         Location { server, dir: None }.setup().map(Some)
     }
 
-    fn cases(&self, work: Work) -> impl Iterator<Item = Case> {
-        let (clients, measured) = match work {
+    fn cases(&self, condition: Condition, work: Work) -> impl Iterator<Item = Case> {
+        let overwrites = self.overwrite_seconds.unwrap_or(self.large_seconds * 3 / 2);
+        let (clients, mut measured) = match work {
             Work::Idle => (vec![0], self.seconds),
             Work::Writes | Work::Reads | Work::NewKeys => {
                 (self.clients.iter().map(|clients| clients.get()).collect(), self.seconds)
@@ -185,8 +174,17 @@ impl Args {
             Work::LargeValues => (vec![4], self.large_seconds),
             Work::OwnStreams | Work::SharedStreams if self.watchers == 0 => (vec![], self.seconds),
             Work::OwnStreams | Work::SharedStreams => (vec![self.watchers], self.seconds),
+            Work::FollowerEvent | Work::Mutex => (vec![1], self.seconds),
+            Work::BelowHalfMib | Work::AboveHalfMib => (vec![1], self.large_seconds / 2),
+            Work::SmallStore => (vec![50], self.large_seconds),
+            Work::MediumOverwrites => (vec![64], overwrites),
+            Work::LargeOverwrites => (vec![4], overwrites),
         };
-        let cases = clients.into_iter().map(move |clients| Case { work, clients, measured });
+        if condition != Condition::Plain && !measured.is_zero() {
+            measured = self.condition_seconds.unwrap_or(self.seconds * 3 / 4);
+        }
+        let cases =
+            clients.into_iter().map(move |clients| Case { condition, work, clients, measured });
         cases.filter(|case| !case.measured.is_zero())
     }
 }
@@ -197,25 +195,28 @@ impl System {
         match self {
             Self::QuicRocksdb => Some("rocksdb"),
             Self::QuicFiles => Some("files"),
-            Self::Go | Self::Grpc => None,
+            Self::Go | Self::GoRocksdb | Self::Grpc => None,
         }
     }
 
-    fn can(self, work: Work) -> bool {
-        match work {
-            Work::Idle | Work::Kubernetes => self == Self::Go,
-            Work::OwnStreams | Work::SharedStreams => self.log_store().is_none(),
-            Work::Writes | Work::Reads | Work::NewKeys | Work::MediumValues | Work::LargeValues => {
-                true
-            }
-        }
+    pub(crate) const fn is_go(self) -> bool {
+        matches!(self, Self::Go | Self::GoRocksdb)
+    }
+
+    fn can(self, case: Case) -> bool {
+        let has_client = match case.work.shape().go_work {
+            "put" | "get" => true,
+            "watch" | "shared-watch" => self == Self::Grpc,
+            _ => false,
+        };
+        self.is_go() || (has_client && case.environment() == Environment::default())
     }
 }
 
 impl Subject {
     /// What it is compared with: etcd with the same client, or with the quicker one.
     pub(crate) fn of_etcd(self) -> Self {
-        let system = if self.system == System::Go { System::Go } else { System::Grpc };
+        let system = if self.system.is_go() { System::Go } else { System::Grpc };
         Self { system, program: Program::Etcd }
     }
 
@@ -227,68 +228,12 @@ impl Subject {
         };
         let system = match self.system {
             System::Go => "with etcd's Go client",
+            System::GoRocksdb => "with etcd's Go client and the log in RocksDB",
             System::Grpc => "over gRPC",
             System::QuicRocksdb => "over QUIC with log_store = \"rocksdb\"",
             System::QuicFiles => "over QUIC with log_store = \"files\"",
         };
         format!("{program} {system}")
-    }
-}
-
-impl Work {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Idle => "idle",
-            Self::Writes => "writes",
-            Self::Reads => "reads",
-            Self::NewKeys => "new keys",
-            Self::MediumValues => "16 KiB values",
-            Self::LargeValues => "1 MiB values",
-            Self::OwnStreams => "watch, own streams",
-            Self::SharedStreams => "watch, shared streams",
-            Self::Kubernetes => "as Kubernetes",
-        }
-    }
-
-    pub(crate) const fn value_bytes(self) -> usize {
-        match self {
-            Self::MediumValues => 16 << 10,
-            Self::LargeValues => 1 << 20,
-            Self::Idle
-            | Self::Writes
-            | Self::Reads
-            | Self::NewKeys
-            | Self::OwnStreams
-            | Self::SharedStreams
-            | Self::Kubernetes => VALUE_BYTES,
-        }
-    }
-
-    /// Whether each request writes a key that did not exist.
-    pub(crate) const fn creates_keys(self) -> bool {
-        matches!(self, Self::NewKeys | Self::MediumValues | Self::LargeValues)
-    }
-
-    /// The time before the measurement. Larger values take until the write buffers are full for the first time.
-    pub(crate) const fn warm_up(self) -> Duration {
-        match self {
-            Self::MediumValues | Self::LargeValues => Duration::from_secs(2),
-            Self::Idle | Self::Kubernetes => Duration::from_secs(1),
-            Self::Writes | Self::Reads | Self::NewKeys | Self::OwnStreams | Self::SharedStreams => {
-                Duration::from_millis(500)
-            }
-        }
-    }
-}
-
-impl Case {
-    pub(crate) fn connections(self) -> usize {
-        let is_watch = matches!(self.work, Work::OwnStreams | Work::SharedStreams);
-        if is_watch || self.clients <= SHARING_CLIENTS_MAX {
-            self.clients.min(SHARED_CONNECTIONS)
-        } else {
-            self.clients
-        }
     }
 }
 

@@ -8,13 +8,13 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
+use crate::case::Work;
 use crate::figures::{Row, Rows};
-use crate::plan::Work;
 
 type Picture<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 /// In pixels.
-const LABELS_WIDTH: i32 = 270;
+const LABELS_WIDTH: i32 = 320;
 const PANEL_WIDTH: i32 = 300;
 const BAR_LENGTH_MAX: f64 = 240.0;
 const TOP: i32 = 70;
@@ -35,7 +35,7 @@ pub(crate) fn draw(file: &Path, title: &str, Rows(rows): &Rows) -> anyhow::Resul
         let at = (LABELS_WIDTH - 10, middle(place));
         picture.draw(&Text::new(label(row), at, font(16, HPos::Right)))?;
     }
-    let rate = |row: &Row| (row.case.work != Work::Idle).then(|| row.times_the_rate());
+    let rate = |row: &Row| row.case.work.has_rate().then(|| row.times_the_rate());
     let rates: Vec<_> = rows.iter().map(rate).collect();
     let cpu: Vec<_> = rows.iter().map(|row| Some(row.times_less_cpu())).collect();
     let ratios = rates.iter().chain(&cpu).flatten().filter(|ratio| ratio.is_finite());
@@ -69,7 +69,7 @@ fn panel(
 }
 
 fn label(row: &Row) -> String {
-    let (work, count) = (row.case.work.name(), grouped(row.case.clients as f64));
+    let (work, count) = (row.case.name(), grouped(row.case.clients as f64));
     match (row.case.work, row.case.clients) {
         (Work::Idle, _) => work.to_owned(),
         (Work::OwnStreams | Work::SharedStreams, _) => format!("{work}, {count} watchers"),

@@ -8,7 +8,7 @@ use bench_kit::{Figures, Traffic};
 use peers_bench::client::{Connection, fill, get, number_of, numbered, put};
 use peers_bench::cluster::Cluster;
 
-use crate::plan::{Case, KEYS, Work};
+use crate::case::{Case, KEYS, Work};
 
 /// The key with a number. It is formatted directly into a request, without a string.
 struct Key(usize);
@@ -18,7 +18,10 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
     if !case.work.creates_keys() {
         fill(&cluster.connect(1).await?, 1, KEYS, |number| numbered(Key(number), number)).await?;
     }
-    let connections = cluster.connect(case.connections()).await?;
+    let connections = cluster.connect(case.connections().max(cluster.targets.len())).await?;
+    // Fewer clients than members each send their requests to all in turn.
+    let each = if case.clients < connections.len() { connections.len() } else { 1 };
+    let connections: Vec<_> = connections.chunks(each).map(<[_]>::to_vec).collect();
     let beside = cluster.connect((case.work == Work::LargeValues).into()).await?.pop();
     let small = |connection| {
         Traffic::background(connection, |connection: Arc<Connection>, key| async move {
@@ -26,16 +29,16 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
         })
     };
     let beside = beside.map(small).transpose()?;
-    let traffic =
-        Traffic::start(&connections, case.clients, move |connection, number| async move {
-            request(&connection, case.work, number.try_into()?).await
-        })?;
-    traffic.finish(&cluster.processes, [case.work.warm_up(), case.measured], beside).await
+    let traffic = Traffic::start(&connections, case.clients, move |own, number| async move {
+        let number = usize::try_from(number)?;
+        request(&own[number % each], case.work, number).await
+    })?;
+    traffic.finish(&cluster.processes, [case.work.shape().warm_up, case.measured], beside).await
 }
 
 async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::Result<()> {
     if work.creates_keys() {
-        let put = put(Key(number), work.value_bytes());
+        let put = put(Key(number), work.shape().value_bytes);
         return connection.put(put).await.map(drop);
     }
     let (key, number) = (Key(number % KEYS), number % KEYS);

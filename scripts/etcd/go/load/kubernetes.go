@@ -62,9 +62,14 @@ func kubernetes(o options, connections []*clientv3.Client) (load, error) {
 		return load{}, err
 	}
 	plane.expected.Store(0)
+	// A follower may not have applied these changes yet, and would send their events.
+	filled, err := currentRevision(o, connections[0])
+	if err != nil {
+		return load{}, err
+	}
 	for number := range resources * watchesPerResource {
 		connection, prefix := connections[number%len(connections)], resourcePrefix(number/watchesPerResource)
-		responses, err := watch(o, connection, prefix, clientv3.WithPrefix(), clientv3.WithPrevKV())
+		responses, err := watch(o, connection, prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(filled+1))
 		if err != nil {
 			return load{}, err
 		}

@@ -1,16 +1,19 @@
 // Load is a load generator on etcd's Go client, for `make bench-peers`.
 //
-// As in etcd's own benchmark, clients share a number of connections to one endpoint, and each has one request at a
-// time. It prints the lines "begin" and "end" around the measured time, so that its caller can read the counters of
+// As in etcd's own benchmark, clients share a number of connections, and each has one request at a time.
+// It prints the lines "begin" and "end" around the measured time, so that its caller can read the counters of
 // the servers, and then its figures as one line of JSON.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,16 +21,17 @@ import (
 )
 
 type options struct {
-	endpoint    string
-	work        string
-	clients     int
-	connections int
-	valueBytes  int
-	keys        int
-	warmUp      time.Duration
-	measured    time.Duration
-	timeout     time.Duration
-	countErrors bool
+	endpoint      string
+	ca, cert, key string
+	work          string
+	clients       int
+	connections   int
+	valueBytes    int
+	keys          int
+	warmUp        time.Duration
+	measured      time.Duration
+	timeout       time.Duration
+	countErrors   bool
 }
 
 // A workload prepares the store, and returns what its clients do.
@@ -39,12 +43,18 @@ var workloads = map[string]workload{
 	"watch":        ownStreams,
 	"shared-watch": sharedStreams,
 	"kubernetes":   kubernetes,
+	"overwrite":    overwrites,
+	"mutex":        mutex,
+	"event-delay":  eventDelay,
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.endpoint, "endpoint", "", "URL of the server")
-	flag.StringVar(&o.work, "work", "put", "put, get, watch, shared-watch or kubernetes")
+	flag.StringVar(&o.endpoint, "endpoint", "", "URLs of the members, with commas; the connections are spread over them")
+	flag.StringVar(&o.ca, "cacert", "", "file of the authority, for mutual TLS")
+	flag.StringVar(&o.cert, "cert", "", "file of the client's certificate")
+	flag.StringVar(&o.key, "key", "", "file of the client's key")
+	flag.StringVar(&o.work, "work", "put", "put, get, watch, shared-watch, kubernetes, overwrite, mutex or event-delay")
 	flag.IntVar(&o.clients, "clients", 1, "clients, or watchers")
 	flag.IntVar(&o.connections, "connections", 16, "connections that they share; at most one for each")
 	flag.IntVar(&o.valueBytes, "value-bytes", 256, "size of a value")
@@ -68,15 +78,14 @@ func main() {
 func run(o options, prepare workload) error {
 	connections := make([]*clientv3.Client, min(o.connections, o.clients))
 	for place := range connections {
-		connection, err := clientv3.New(clientv3.Config{Endpoints: []string{o.endpoint}, Logger: zap.NewNop()})
+		endpoints := strings.Split(o.endpoint, ",")
+		// Fewer connections than members each send their requests to all in turn.
+		if len(connections) >= len(endpoints) {
+			endpoints = []string{endpoints[place%len(endpoints)]}
+		}
+		connection, err := connect(o, endpoints...)
 		if err != nil {
 			return err
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), o.timeout)
-		_, err = connection.Get(ctx, "connect")
-		cancel()
-		if err != nil {
-			return fmt.Errorf("cannot connect to %s: %w", o.endpoint, err)
 		}
 		connections[place] = connection
 	}
@@ -89,4 +98,39 @@ func run(o options, prepare workload) error {
 		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(measured)
+}
+
+func connect(o options, endpoints ...string) (*clientv3.Client, error) {
+	config := clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()}
+	if o.ca != "" {
+		authority, err := os.ReadFile(o.ca)
+		if err != nil {
+			return nil, err
+		}
+		own, err := tls.LoadX509KeyPair(o.cert, o.key)
+		if err != nil {
+			return nil, err
+		}
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}}
+		config.TLS.RootCAs.AppendCertsFromPEM(authority)
+	}
+	connection, err := clientv3.New(config)
+	if err == nil {
+		_, err = currentRevision(o, connection)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot connect to %s: %w", strings.Join(endpoints, ","), err)
+	}
+	return connection, nil
+}
+
+// The read is linearizable, so the member has applied all earlier writes afterwards.
+func currentRevision(o options, connection *clientv3.Client) (int64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), o.timeout)
+	defer cancel()
+	response, err := connection.Get(ctx, "connect")
+	if err != nil {
+		return 0, err
+	}
+	return response.Header.Revision, nil
 }

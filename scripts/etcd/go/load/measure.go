@@ -17,6 +17,8 @@ type load struct {
 	clients int
 	// Sends one request of a client, and checks the response.
 	request func(ctx context.Context, client int) error
+	// Optional, with one client. Its request stores here what counts in place of its whole time.
+	latency *time.Duration
 	// Optional. Runs once, from the start of the measured time.
 	beside func(ctx context.Context) error
 	// Optional. Runs after the last request.
@@ -51,11 +53,15 @@ func measure(o options, l load) (result, error) {
 			for begun := time.Now(); begun.Before(until) && ctx.Err() == nil; begun = time.Now() {
 				err := within(ctx, o.timeout, func(ctx context.Context) error { return l.request(ctx, client) })
 				completed := time.Now()
+				latency := completed.Sub(begun)
+				if l.latency != nil {
+					latency = *l.latency
+				}
 				lock.Lock()
 				if err != nil {
 					failures[err.Error()] = append(failures[err.Error()], completed.Sub(begun))
 				} else if completed.After(from) && completed.Before(until) {
-					successes = append(successes, completed.Sub(begun))
+					successes = append(successes, latency)
 				}
 				lock.Unlock()
 				if err != nil && o.countErrors {

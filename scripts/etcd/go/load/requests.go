@@ -13,7 +13,10 @@ import (
 )
 
 // Clients that write the keys before a measurement.
-const fillingClients = 64
+const fillingClientsMax = 64
+
+// Their values have at most so many bytes together. More would set the peak memory of the servers.
+const fillingBytesMax = 4 << 20
 
 // Values are parts of this, so that they cannot be compressed and cost the generator nothing.
 var randomBytes = func() string {
@@ -63,6 +66,7 @@ func writeKeys(o options, connection *clientv3.Client) error {
 
 // Calls write once for each number below count.
 func fill(o options, count int, write func(ctx context.Context, number int) error) error {
+	fillingClients := max(1, min(fillingClientsMax, fillingBytesMax/o.valueBytes))
 	failures := make([]error, fillingClients)
 	var running sync.WaitGroup
 	for client := range fillingClients {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +13,9 @@ import (
 )
 
 const watchedKey = "watched"
+
+// A write in a quiet cluster follows a pause of up to a heartbeat interval more than the least.
+const pauseMin, heartbeatInterval = 10 * time.Millisecond, 100 * time.Millisecond
 
 func ownStreams(o options, connections []*clientv3.Client) (load, error) {
 	return fanOut(o, connections, clientv3.NewWatcher)
@@ -53,6 +58,43 @@ func fanOut(o options, connections []*clientv3.Client, streamOf func(*clientv3.C
 		}
 	}
 	return load{clients: 1, request: put}, nil
+}
+
+// One client writes at the first endpoint. The latency lasts from the response until a watch at the last has the event.
+func eventDelay(o options, _ []*clientv3.Client) (load, error) {
+	endpoints := strings.Split(o.endpoint, ",")
+	writer, err := connect(o, endpoints[0])
+	if err != nil {
+		return load{}, err
+	}
+	watcher, err := connect(o, endpoints[len(endpoints)-1])
+	if err != nil {
+		return load{}, err
+	}
+	responses, err := watch(o, watcher, watchedKey)
+	if err != nil {
+		return load{}, err
+	}
+	var latency time.Duration
+	request := func(ctx context.Context, _ int) error {
+		sleep(ctx, pauseMin+rand.N(heartbeatInterval))
+		put, err := writer.Put(ctx, watchedKey, randomValue(o.valueBytes))
+		if err != nil {
+			return err
+		}
+		acknowledged := time.Now()
+		select {
+		case response := <-responses:
+			latency = time.Since(acknowledged)
+			if len(response.Events) != 1 || response.Events[0].Kv.ModRevision != put.Header.Revision {
+				return fmt.Errorf("the watch has another response than revision %d: %v", put.Header.Revision, response.Err())
+			}
+			return nil
+		case <-ctx.Done():
+			return errors.New("the watch lacks an event")
+		}
+	}
+	return load{clients: 1, request: request, latency: &latency}, nil
 }
 
 // Returns when the server has created the watch.
