@@ -121,8 +121,8 @@ impl RocksOptions {
     /// Lowers [`write_buffer_bytes`](Self::write_buffer_bytes) so that all buffers and caches of the log together stay
     /// within so many bytes. Less than 8 MiB counts as 8 MiB.
     ///
-    /// A persist is atomic, so it is copied as a whole: one of more than a fifth of the bound can exceed the bound until
-    /// it is in a table file.
+    /// Persists and entries are copied as a whole. The bound can be exceeded by a persist of more than a fifth of it, and
+    /// by about ten times the largest entry while table files are written and read.
     #[must_use]
     pub fn memory_bytes(self, bytes: usize) -> Self {
         // Three write buffers; as much as one for small records, cache and indexes; one for the current batch.

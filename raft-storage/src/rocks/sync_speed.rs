@@ -8,6 +8,8 @@ const QUICK_SYNC: Duration = Duration::from_millis(2);
 const TABLE_SYNCS: u32 = 4;
 /// What the bytes of a write may add to its time on a busy machine: 50 MB a second.
 const BYTE_NANOSECONDS: u64 = 20;
+/// A longer write to the write-ahead log may have spent the time for its bytes on a slow sync, and proves nothing.
+const QUICK_WRITE_MAX: Duration = Duration::from_micros(4_500);
 /// A quick disk is slow after so many slow writes.
 const SLOW_WRITES: u32 = 16;
 /// A leader whose disk makes no progress steps down. So one sync of this length makes a disk slow for a while.
@@ -45,8 +47,7 @@ impl SyncSpeed {
             // The first sync after a start decides. A table file also waits for other threads, so one proves little.
             let weight = if self.has_been_quick || is_table { 1 } else { SLOW_WRITES };
             self.slow_writes = self.slow_writes.saturating_add(weight);
-        } else if is_table || time <= QUICK_SYNC {
-            // Any other write may have spent the time that is allowed for its bytes on a slow sync.
+        } else if is_table || time <= QUICK_WRITE_MAX {
             (self.slow_writes, self.has_been_quick) = (0, true);
         }
     }
@@ -72,7 +73,7 @@ mod tests {
             for kib in [0, 500, 520, 16_000] {
                 assert!(!after(speed, WriteAheadLog, kib, milliseconds));
             }
-            assert!(after(speed, WriteAheadLog, 0, 1), "it has become quick");
+            assert!(after(speed, WriteAheadLog, 1_000, 4), "it has become quick");
         }
     }
 

@@ -13,8 +13,9 @@ use raft_storage::{FileLogOptions, FileLogStore};
 use crate::history::{append, found_in, id};
 use crate::setup::IDENTITY;
 
-/// Entries of a mebibyte each.
-const ENTRIES: u64 = 400;
+const MEBIBYTES: u64 = 400;
+/// Each is too small for a table file of its own, which would be freed in one step.
+const ENTRIES: u64 = 4 * MEBIBYTES;
 
 /// No entry is persisted while the thread of the log frees space: after seconds a leader steps down.
 fn space_is_freed_in_the_background<S: LogStore>(open: impl Fn(&Path) -> S, files: &str) {
@@ -22,7 +23,7 @@ fn space_is_freed_in_the_background<S: LogStore>(open: impl Fn(&Path) -> S, file
     let mut store = open(directory.path());
     store.recover().unwrap();
     for index in 1..=ENTRIES {
-        let entries = vec![Entry::command(id(1, index), vec![7; 1 << 20].into())].into();
+        let entries = vec![Entry::command(id(1, index), vec![7; 256 << 10].into())].into();
         store.persist(&[Persist { entries, ..append(1, 1, 0) }]).unwrap();
     }
     let listed = fs::read_dir(directory.path().join(files)).unwrap();
@@ -34,12 +35,12 @@ fn space_is_freed_in_the_background<S: LogStore>(open: impl Fn(&Path) -> S, file
     store.compact(id(1, ENTRIES - 1)).unwrap();
     store.persist(&[append(1, ENTRIES + 1, ENTRIES + 3)]).unwrap();
     let deadline = Instant::now() + Duration::from_secs(60);
-    while mebibytes(true) > ENTRIES / 2 {
+    while mebibytes(true) > MEBIBYTES / 2 {
         assert!(Instant::now() < deadline, "{} MiB are left", mebibytes(true));
         std::thread::yield_now();
     }
     // An open file without a name has the length that was freed at once.
-    assert!(mebibytes(false) < ENTRIES / 2, "{} MiB are freed in whole files", mebibytes(false));
+    assert!(mebibytes(false) < MEBIBYTES / 2, "{} MiB are freed in whole files", mebibytes(false));
     drop(store);
     let mut store = open(directory.path());
     assert!(!directory.path().join("removed-0").exists(), "a start may need the space");
