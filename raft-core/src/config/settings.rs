@@ -142,7 +142,8 @@ pub enum FollowerProposals {
 /// When a leader sends a new commit index to its followers.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum CommitNotification {
-    /// With the next append or heartbeat.
+    /// With the next append or heartbeat, or when the host [requests it](crate::Node::announce_commit). The node of
+    /// `raft-server` does so whenever no append follows.
     NextMessage,
     /// At once, with a heartbeat to each follower.
     Immediate,

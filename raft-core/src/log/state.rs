@@ -236,8 +236,15 @@ impl Log {
 
     /// Drops all durable entries from memory, and the room that they had.
     pub(crate) fn release(&mut self) {
-        self.shrink(0);
-        self.tail.shrink_to_fit();
+        self.release_to(self.persisted, 0);
+    }
+
+    /// Drops durable entries up to `last` while there are more than `kept_bytes`. With zero it frees their room too.
+    pub(crate) fn release_to(&mut self, last: LogIndex, kept_bytes: u64) {
+        self.tail.shrink(last.min(self.persisted), kept_bytes);
+        if kept_bytes == 0 {
+            self.tail.shrink_to_fit();
+        }
     }
 }
 

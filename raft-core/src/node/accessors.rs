@@ -97,6 +97,15 @@ impl Node {
         self.role.as_leader().map(|leader| leader.heartbeat_rounds(&self.state))
     }
 
+    /// At a leader: each follower whose log is known to agree, with the last committed entry that was sent to it. That is
+    /// the commit index which it learns from [`announce_commit`](Self::announce_commit); cheap.
+    pub fn announceable_commits(&self) -> impl Iterator<Item = (NodeId, LogIndex)> {
+        let followers = self.role.as_leader().into_iter().flat_map(|leader| leader.progress());
+        followers.filter_map(|(&follower, progress)| {
+            Some((follower, progress.announceable_commit(self.commit_index())?))
+        })
+    }
+
     /// The shortest election timeout in force, which may be a setting of the cluster; cheap.
     #[must_use]
     pub fn election_timeout_min(&self) -> Duration {

@@ -28,7 +28,7 @@ use crate::recorder::Recorder;
 use crate::recovery::RecoveryError;
 use crate::role::{Role, Transition};
 use crate::state::{CompactionCause, NodeState, Retention};
-use crate::types::Timestamp;
+use crate::types::{NodeId, Timestamp};
 
 /// One node's part in one Raft group: a state machine that turns inputs into effects.
 ///
@@ -158,6 +158,21 @@ impl Node {
         self.state.advance_time(now);
         if !self.halted {
             self.role.resume(&mut self.state);
+        }
+    }
+
+    /// Has a leader send its commit index to this follower with the next [`Input::Tick`], which the host may give at
+    /// once. The message is an append without entries. It follows the entries in flight, so it also informs a follower
+    /// that has not acknowledged them yet.
+    ///
+    /// A host calls this when it expects no further append, for those of the
+    /// [`announceable_commits`](Self::announceable_commits) that no append has carried.
+    pub fn announce_commit(&mut self, follower: NodeId) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_announce_commit(follower);
+        }
+        if let Role::Leader(leader) = &mut self.role {
+            leader.announce_commit(follower);
         }
     }
 

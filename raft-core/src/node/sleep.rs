@@ -85,4 +85,22 @@ impl Node {
         }
         self.state.release_entries();
     }
+
+    /// Frees the oldest entries while more than `kept_bytes` are in memory, but none that the node expects to need: those
+    /// that are not applied, that a responding follower lacks, or that may decide about a forwarded proposal.
+    pub fn release_spare_entries(&mut self, kept_bytes: u64) {
+        let followers = self.role.as_leader().into_iter().flat_map(|it| it.progress().values());
+        let replicated = followers.filter(|it| it.takes_entries()).map(|it| it.match_index);
+        let last_spare = replicated
+            .chain(self.role.commit_at_forwarding())
+            .chain(self.state.unanswered.commit_at_forwarding())
+            .fold(self.applied_index(), Ord::min);
+        if last_spare < self.state.log().tail_first() {
+            return;
+        }
+        if let Some(recorder) = self.recorder() {
+            recorder.on_release_spare_entries(kept_bytes);
+        }
+        self.state.release_entries_to(last_spare, kept_bytes);
+    }
 }

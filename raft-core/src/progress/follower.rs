@@ -171,6 +171,17 @@ impl Progress {
         self.declined_at.is_some_and(|at| now.since(at) < expires)
     }
 
+    /// The last entry up to `commit` that was sent, if the logs are known to agree.
+    pub(crate) fn announceable_commit(&self, commit: LogIndex) -> Option<LogIndex> {
+        let agrees = matches!(self.mode, ReplicationMode::Replicate { .. });
+        agrees.then(|| commit.min(self.next_index.previous()))
+    }
+
+    /// Whether the follower responds, and gets entries instead of a snapshot.
+    pub(crate) const fn takes_entries(&self) -> bool {
+        !self.is_silent && !matches!(self.mode, ReplicationMode::Snapshot(_))
+    }
+
     /// Whether another append with entries may be sent.
     pub(crate) fn window_has_room(&self, limits: &Limits) -> bool {
         match &self.mode {

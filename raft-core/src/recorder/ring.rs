@@ -33,6 +33,8 @@ pub(crate) enum Tag {
     LimitLog,
     Wake,
     ReleaseEntries,
+    AnnounceCommit,
+    ReleaseSpareEntries,
 }
 
 recorded!(
@@ -43,6 +45,8 @@ recorded!(
         LimitLog,
         Wake,
         ReleaseEntries,
+        AnnounceCommit,
+        ReleaseSpareEntries,
     }
 );
 
@@ -145,6 +149,16 @@ impl Recorder {
 
     pub(crate) fn on_release_entries(&mut self) {
         self.begin_call(Tag::ReleaseEntries, self.now);
+    }
+
+    pub(crate) fn on_release_spare_entries(&mut self, kept_bytes: u64) {
+        self.begin_call(Tag::ReleaseSpareEntries, self.now);
+        self.block.number(kept_bytes);
+    }
+
+    pub(crate) fn on_announce_commit(&mut self, follower: NodeId) {
+        self.begin_call(Tag::AnnounceCommit, self.now);
+        follower.put(&mut self.block);
     }
 
     pub(crate) fn on_input(&mut self, now: Timestamp, input: &Input) {

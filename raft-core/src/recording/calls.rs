@@ -67,6 +67,10 @@ pub enum CallKind {
     ReleaseEntries,
     /// No call: the recorded state at this moment.
     Checkpoint(Box<Node>),
+    /// [`Node::announce_commit`].
+    AnnounceCommit(NodeId),
+    /// [`Node::release_spare_entries`].
+    ReleaseSpareEntries(u64),
 }
 
 impl Calls {
@@ -147,6 +151,8 @@ impl Call {
             }
             CallKind::Wake(away) => node.wake(self.now, away),
             CallKind::ReleaseEntries => node.release_entries(),
+            CallKind::ReleaseSpareEntries(kept_bytes) => node.release_spare_entries(*kept_bytes),
+            CallKind::AnnounceCommit(follower) => node.announce_commit(*follower),
             CallKind::Checkpoint(recorded) => {
                 let state = |node: &Node| node.checkpoint_in(self.format);
                 if state(node).bytes() != state(recorded).bytes() {
@@ -176,6 +182,8 @@ impl Call {
             Tag::Resume => CallKind::Resume,
             Tag::Wake => CallKind::Wake(Recorded::take(from)?),
             Tag::ReleaseEntries => CallKind::ReleaseEntries,
+            Tag::ReleaseSpareEntries => CallKind::ReleaseSpareEntries(from.number()?),
+            Tag::AnnounceCommit => CallKind::AnnounceCommit(Recorded::take(from)?),
             Tag::LimitMessages => CallKind::LimitMessages(from.number()?),
             Tag::LimitLog => CallKind::LimitLog(Recorded::take(from)?, Recorded::take(from)?),
         };

@@ -159,6 +159,10 @@ impl NodeState {
         self.log.release();
     }
 
+    pub(crate) fn release_entries_to(&mut self, last: LogIndex, kept_bytes: u64) {
+        self.log.release_to(last, kept_bytes);
+    }
+
     /// Restores the state machine once the reset of the log is durable: before that a crash could
     /// leave a state machine that is ahead of its log.
     fn restore_after_reset(&mut self) {

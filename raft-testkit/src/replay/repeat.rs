@@ -97,6 +97,8 @@ fn text(call: &CallKind) -> String {
         | CallKind::LimitLog(..)
         | CallKind::Wake(_)
         | CallKind::ReleaseEntries
+        | CallKind::ReleaseSpareEntries(_)
+        | CallKind::AnnounceCommit(_)
         | _) => {
             format!("{other:?}")
         }

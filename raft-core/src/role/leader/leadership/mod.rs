@@ -48,12 +48,15 @@ pub(crate) struct Leader {
     quorum_check_deadline: Timestamp,
     /// When a pause of the host has postponed the next check of the quorum.
     check_postponed_at: Option<Timestamp>,
+    /// The followers that get the commit index with the next tick.
+    uninformed: Vec<NodeId>,
 }
 
 recorded! {
     Leader {
         replication, reads, forwarded, lease, membership_changes, transfer, preference,
         announced_commit, heartbeat_deadline, quorum_check_deadline, check_postponed_at,
+        uninformed since 2 = Vec::new(),
     }
 }
 
@@ -82,6 +85,7 @@ impl Leader {
             heartbeat_deadline: state.now().after(state.config().heartbeat_interval),
             quorum_check_deadline: state.now().after(state.config().election_timeout_min),
             check_postponed_at: None,
+            uninformed: Vec::new(),
         }
     }
 
@@ -139,8 +143,18 @@ impl Leader {
         if self.reads.deadline().is_some_and(|deadline| state.now() >= deadline) {
             self.ask_spared(state);
         }
+        for follower in core::mem::take(&mut self.uninformed) {
+            self.replication.send_commit_to(state, follower);
+        }
         self.transfer.give_up_late(state);
         None
+    }
+
+    /// The follower gets the commit index with the next tick.
+    pub(crate) fn announce_commit(&mut self, follower: NodeId) {
+        if !self.uninformed.contains(&follower) {
+            self.uninformed.push(follower);
+        }
     }
 
     /// Other settings are in force. The followers have the time of a whole election timeout to

@@ -142,6 +142,16 @@ impl Replication {
         }
     }
 
+    /// Sends one follower the commit index. Unlike a heartbeat, the append names no entry that was not sent yet.
+    pub(super) fn send_commit_to(&self, state: &mut NodeState, peer: NodeId) {
+        if let Some(progress) = self.progress.get(&peer)
+            && let Some(index) = progress.announceable_commit(state.commit_index())
+            && let Some(term) = state.log().term_at(index)
+        {
+            send_append(state, peer, LogId::new(term, index), Entries::new(), self.round);
+        }
+    }
+
     /// A heartbeat is due: entries that the store did not return are requested again, and snapshots
     /// that failed are sent again once their pause has passed.
     pub(super) fn retry_failures(&mut self, state: &mut NodeState) {
