@@ -101,24 +101,26 @@ fn proposal_that_waits_is_refused_when_the_node_fails() {
 fn follower_applies_the_entries_that_wait_as_soon_as_somebody_needs_them() {
     for need in ["index", "promptness", "read", "capture", "shutdown"] {
         let (mut c, _) = led_with(|queues| queues.apply_delay_max = NEVER);
-        // The follower has three commands, and knows that two are committed. It has applied none.
+        // After these the leader expects further appends, and announces no commit.
+        write_all(&mut c, 0..3);
+        // The follower has three more commands, and knows that two are committed. It has applied none.
         write_all(&mut c, ["a", "b", "c"]);
         c.deliver_all();
         let before = status(&mut c, 2).raft;
-        assert_eq!(before.persisted_index, LogIndex(4));
-        assert!(before.applied_index <= LogIndex(1));
+        assert_eq!(before.persisted_index, LogIndex(7));
+        assert!(before.applied_index <= LogIndex(4));
 
         let follower = c.node_handle(2);
         let _prompt = (need == "promptness").then(|| follower.apply_promptly());
         match need {
-            "index" => c.block_on(follower.wait_for_applied(LogIndex(3), WAIT_MAX)).unwrap(),
+            "index" => c.block_on(follower.wait_for_applied(LogIndex(6), WAIT_MAX)).unwrap(),
             "read" => drop(count(&mut c, 2, LOCAL)),
             "capture" => drop(c.block_on(follower.capture())),
             "shutdown" => c.block_on(follower.shutdown()),
             _ => {}
         }
         c.deliver_all();
-        assert_eq!(c.machine(2).commands(), ["a", "b"], "{need}");
+        assert_eq!(c.machine(2).commands()[3..], ["a", "b"], "{need}");
         assert_eq!(c.machine(2).state().flush_len_max, 2, "{need}");
     }
 }

@@ -1,5 +1,6 @@
 //! `Node` and `NodeHandle`: in a simulated cluster, and on real threads where a test needs them.
 
+mod announcements;
 mod backups;
 mod batches;
 mod bootstrap;
@@ -33,6 +34,7 @@ mod site;
 mod snapshot_life;
 mod snapshots;
 mod snapshots_under_load;
+mod spare_memory;
 mod status;
 mod superseded_leader;
 mod threaded;

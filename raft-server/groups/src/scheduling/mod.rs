@@ -1,5 +1,6 @@
 //! When each group gets its ticks, and how much memory.
 
+mod announcements;
 mod budget;
 mod elections;
 mod schedule;

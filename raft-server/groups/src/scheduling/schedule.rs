@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use raft_core::{Body, GroupId, Input, Node, NodeId, Payload, RoleKind, Timestamp};
 use raft_server_node::Removal;
 use raft_server_node::hosted::{Doorbell, Schedule, Turn};
+use tokio::time::Instant;
 
 use super::budget::Share;
 use super::elections::Urgency;
@@ -112,6 +113,10 @@ impl Schedule for GroupSchedule {
 
     fn is_over_budget(&self) -> bool {
         self.share.is_exceeded || self.scheduler.budget.is_exhausted()
+    }
+
+    fn admit_announcement(&mut self) -> bool {
+        self.scheduler.announcements.admit(Instant::now())
     }
 
     fn is_low_on_space(&self) -> bool {

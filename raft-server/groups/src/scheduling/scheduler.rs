@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use raft_core::GroupId;
 
+use super::announcements::AnnouncementRate;
 use super::budget::Budget;
 use super::elections::{Elections, Urgency};
 use crate::connections::Watcher;
@@ -22,6 +23,7 @@ pub(crate) struct Scheduler {
     pub(crate) is_low_on_space: AtomicBool,
     /// How long after its last request a group falls asleep; `None` if none does.
     pub(super) sleep_after: Option<Duration>,
+    pub(super) announcements: AnnouncementRate,
     elections: Mutex<Elections>,
 }
 
@@ -38,6 +40,7 @@ impl Scheduler {
             leading: AtomicU64::new(0),
             is_low_on_space: AtomicBool::new(false),
             sleep_after,
+            announcements: AnnouncementRate::default(),
             elections: Mutex::new(Elections::new(limits.elections_max)),
         }
     }

@@ -13,6 +13,7 @@ use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::announcements::Announcements;
 use super::connections::Connections;
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
@@ -24,6 +25,7 @@ use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
+use super::spare_memory::SpareMemory;
 use super::stored_commit::StoredCommit;
 use super::surroundings::surroundings;
 use super::waiting::Waiting;
@@ -71,6 +73,8 @@ pub(crate) struct Driver {
     pub(super) taken_commands: Vec<oneshot::Sender<()>>,
     pub(super) next_batch: NextBatch,
     next_apply: NextApply,
+    announcements: Announcements,
+    spare_memory: SpareMemory,
     pub(super) requests: PendingRequests,
     pub(super) forwarding: Forwarding,
     digests: DigestComparison,
@@ -129,6 +133,8 @@ impl Driver {
             taken_commands: Vec::new(),
             next_batch: NextBatch::new(shared.mailbox.limits()),
             next_apply: NextApply::new(shared.mailbox.limits().apply_delay_max),
+            announcements: Announcements::default(),
+            spare_memory: SpareMemory::new(),
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             digests: DigestComparison::new(Arc::clone(&shared)),
@@ -177,6 +183,7 @@ impl Driver {
             self.requests.deadline(),
             self.peers.deadline(),
             self.next_batch.deadline(),
+            self.announcements.deadline(),
             self.life.deadline(),
             self.forwarding.deadline(),
             self.handover.deadline(),
@@ -244,8 +251,10 @@ impl Driver {
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_health(&mut arrivals);
         self.step_requests(&mut arrivals);
+        let is_idle = self.spare_memory.on_cycle(&mut self.core, self.now);
         self.step_tick();
         self.step_handover();
+        self.step_announcements();
         self.step_replay();
         self.step_stored_commit();
         self.snapshots.capture(&mut self.threads);
@@ -256,8 +265,8 @@ impl Driver {
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
         // Among thousands of groups it would have left the caches by the next cycle.
-        self.arrivals = self.schedule.is_none().then_some(arrivals);
-        if self.is_resting() {
+        self.arrivals = (self.schedule.is_none() && !is_idle).then_some(arrivals);
+        if is_idle || self.is_resting() {
             self.shrink();
         }
         outcome
@@ -297,6 +306,7 @@ impl Driver {
             match effect {
                 Effect::Send(message) => {
                     sent += 1;
+                    self.announcements.on_send(&message);
                     if let Some(message) = self.handover.on_send(message) {
                         self.life.send(message, false, surroundings!(self));
                     }
@@ -414,6 +424,20 @@ impl Driver {
             && simulation.is_none_or(|host| host.may_tick())
         {
             self.step_in_turn(Input::Tick);
+        }
+    }
+
+    /// Comes after all steps that may send an append.
+    fn step_announcements(&mut self) {
+        let is_busy = self.requests.proposals() > INLINE_REQUESTS_MAX;
+        let followers = self.announcements.take_due(&self.core, self.now, is_busy);
+        if !followers.is_empty()
+            && self.has_timers()
+            && !self.is_resting()
+            && self.schedule.as_mut().is_none_or(|schedule| schedule.admit_announcement())
+        {
+            followers.into_iter().for_each(|follower| self.core.announce_commit(follower));
+            self.step(Input::Tick);
         }
     }
 

@@ -45,6 +45,7 @@ impl Driver {
         self.effects = Vec::new();
         self.requests.shrink();
         self.threads.shrink();
+        self.shared.mailbox.shrink();
         self.core.shrink_to_fit();
     }
 

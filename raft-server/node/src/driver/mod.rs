@@ -1,6 +1,7 @@
 //! The task that owns the core, and the requests that it has taken.
 
 mod ages;
+mod announcements;
 mod connections;
 mod cycle;
 mod digests;
@@ -22,6 +23,7 @@ mod requests;
 mod restarts;
 mod service_watch;
 mod snapshots;
+mod spare_memory;
 mod stop;
 mod stored_commit;
 mod surroundings;

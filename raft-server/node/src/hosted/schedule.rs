@@ -30,6 +30,12 @@ pub trait Schedule: Send {
 
     /// Whether the disk of the host has less free space than its reserve.
     fn is_low_on_space(&self) -> bool;
+
+    /// Whether the leader may send its commit index in messages of their own now; by default it may. Otherwise the
+    /// followers get it with the next append or heartbeat.
+    fn admit_announcement(&mut self) -> bool {
+        true
+    }
 }
 
 /// Creates the schedule of a driver.

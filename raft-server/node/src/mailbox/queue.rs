@@ -241,6 +241,14 @@ impl Mailbox {
         });
     }
 
+    /// Frees the room for content, unless there is some.
+    pub(crate) fn shrink(&self) {
+        let mut state = self.state();
+        if !state.pending {
+            state.arrivals = None;
+        }
+    }
+
     pub(crate) fn has_content(&self) -> bool {
         self.state().pending
     }

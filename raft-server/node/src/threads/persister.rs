@@ -8,6 +8,7 @@ use raft_core::{Entry, LogId, Persist};
 use raft_inline_tasks::then_poll_woken;
 
 use super::executor::Executor;
+use super::work_queue::KEPT_ITEMS;
 use crate::error::StopReason;
 use crate::log_task::LogTask;
 use crate::mailbox::Mailbox;
@@ -62,6 +63,7 @@ impl Persister {
                 report()
             }
             persists.clear();
+            persists.shrink_to(KEPT_ITEMS);
         }
         compact_to.map_or(Ok(()), |up_to| self.store.compact(up_to))
     }

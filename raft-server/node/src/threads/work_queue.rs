@@ -12,6 +12,9 @@ use crate::host::{Host, NodeThread, yield_turn};
 use crate::mailbox::Mailbox;
 use crate::panic_message::panic_message;
 
+/// A thread that waits keeps room for so many items.
+pub(super) const KEPT_ITEMS: usize = 256;
+
 /// A queue whose consumer takes the whole content as one batch. It has no bound of its own: the
 /// limits of the core and of [`QueueLimits`](crate::mailbox::QueueLimits) bound its content.
 pub(crate) struct WorkQueue<T> {
@@ -113,6 +116,8 @@ impl<T> WorkQueue<T> {
         if state.closed {
             return Poll::Ready(false);
         }
+        state.items.shrink_to(KEPT_ITEMS);
+        batch.shrink_to(KEPT_ITEMS);
         state.consumer = Some(context.waker().clone());
         Poll::Pending
     }

@@ -302,7 +302,8 @@ settings! {
         /// node. If this is off, a follower refuses writes and tells the client which node is the leader.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         forward_writes: bool, "RAFT_SERVER_FORWARD_WRITES", Boolean, value(FORWARD_WRITES), "-";
-        /// Send a new commit index to the followers immediately, instead of with the next message.
+        /// Send every new commit index to the followers immediately, also under load. If this is off, a quiet leader still
+        /// does so, and a busy leader waits about 1 ms for an append that carries the index.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         commit_at_once: bool, "RAFT_SERVER_COMMIT_AT_ONCE", Boolean,
             |raft: &RaftSettings| {
