@@ -36,6 +36,10 @@ impl StateMachine for Bucket {
         Ok(())
     }
 
+    fn never_blocks(&self) -> bool {
+        true
+    }
+
     fn query(&mut self, _query: &Bytes) -> Result<Bytes, QueryError> {
         Ok(self.0.to_string().into())
     }

@@ -22,6 +22,10 @@ impl StateMachine for Box<dyn StateMachine> {
         (**self).durable_applied()
     }
 
+    fn never_blocks(&self) -> bool {
+        (**self).never_blocks()
+    }
+
     fn is_quick(&self) -> bool {
         (**self).is_quick()
     }

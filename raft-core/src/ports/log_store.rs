@@ -170,8 +170,14 @@ pub trait LogStore: Send + 'static {
     /// When the disk fails: the node must stop.
     fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError>;
 
-    /// Has no effect, and need not be implemented: the store is called on a thread of its own, however
-    /// quick it is.
+    /// Whether [`persist`](Self::persist) never waits for a disk, a network or a lock that is held for long. The task that
+    /// drives Raft then makes small changes itself, so a call that did wait would stop heartbeats and elections. A wrapper
+    /// that adds I/O must not pass this on. It is read once, at the start. The default is false.
+    fn never_blocks(&self) -> bool {
+        false
+    }
+
+    /// Has no effect, and need not be implemented. See [`never_blocks`](Self::never_blocks).
     fn is_quick(&self) -> bool {
         false
     }

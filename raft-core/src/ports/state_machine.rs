@@ -120,7 +120,8 @@ impl From<StorageFailure> for QueryError {
 /// constant that affects the result of a command belongs in the command, in the replicated state,
 /// or in the rules of a version that the command names.
 ///
-/// One thread calls all methods, one at a time. Captures and restores come between two batches only: every
+/// Methods are called one at a time, and by one thread unless the machine [never blocks](Self::never_blocks).
+/// Captures and restores come between two batches only: every
 /// command that was applied is flushed then.
 ///
 /// # Every call returns
@@ -160,8 +161,15 @@ pub trait StateMachine: Send + 'static {
         LogIndex::ZERO
     }
 
-    /// Has no effect, and need not be implemented: the state machine is called on a thread of its own,
-    /// however quick it is.
+    /// Whether `apply`, `flush`, `query`, `staged_bytes` and `durable_applied` always return within microseconds: they wait
+    /// for no disk, network or lock that is held for long. The task that drives Raft then makes these calls itself for
+    /// small batches, so a slow call would delay heartbeats and elections. Captures, restores and digests may still take
+    /// long. A wrapper that adds I/O must not pass this on. It is read once, at the start. The default is false.
+    fn never_blocks(&self) -> bool {
+        false
+    }
+
+    /// Has no effect, and need not be implemented. See [`never_blocks`](Self::never_blocks).
     fn is_quick(&self) -> bool {
         false
     }

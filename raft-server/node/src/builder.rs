@@ -271,15 +271,16 @@ impl NodeBuilder {
         self
     }
 
-    /// The state machine, which the cluster replicates. Required. It is called on its own thread
-    /// and dropped there.
+    /// The state machine, which the cluster replicates. Required. It is called on its own thread,
+    /// unless it [never blocks](StateMachine::never_blocks), and dropped there.
     #[must_use]
     pub fn state_machine(mut self, state_machine: impl StateMachine) -> Self {
         self.state_machine = Some(Box::new(state_machine));
         self
     }
 
-    /// The log store. Required. It is called on its own thread and dropped there.
+    /// The log store. Required. It is called on its own thread, unless it [never blocks](LogStore::never_blocks), and
+    /// dropped there.
     #[must_use]
     pub fn store(mut self, store: impl LogStore) -> Self {
         self.log = Some(LogSource::Store(Box::new(store)));

@@ -63,7 +63,7 @@
 //! ```
 //!
 //! In a runtime that was built with [`allow_inline_polls`], a thread that has nothing else to do polls the driver itself
-//! after its completion. The driver never calls a port of the disk or the state machine.
+//! after its completion. The driver calls the log store or the state machine only if that declares that it never blocks.
 //!
 //! No other task reads the core. The driver publishes what others need to see: the
 //! leadership and the membership after each change, the status on request.

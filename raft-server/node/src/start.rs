@@ -212,13 +212,14 @@ impl Starter {
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
                 // If the start was cancelled, the queue is closed and empty.
                 let _ = outcome.send(recovered);
-                let mut persister = Persister {
+                let persister = Persister {
+                    never_blocks: store.never_blocks(),
                     store,
                     mailbox: Arc::clone(&mailbox),
                     counters,
                     persists: Vec::new(),
                 };
-                queue.run(&mut persister, &mailbox).await;
+                queue.run(Box::new(persister), mailbox).await;
             })?;
         Ok((LogWriter::Own(worker), Box::pin(async { opened(receiver.await) })))
     }
@@ -275,7 +276,7 @@ impl Starter {
                 let found = position.as_ref().ok().copied();
                 let _ = opened.send(position);
                 if let Some(position) = found {
-                    let mut applier = Applier::new(
+                    let mut applier = Box::new(Applier::new(
                         state_machine,
                         &position,
                         snapshots,
@@ -283,11 +284,11 @@ impl Starter {
                         digests,
                         Arc::clone(&mailbox),
                         counters,
-                    );
+                    ));
                     if let Err(failure) = applier.digest(position.applied.index) {
                         return mailbox.fail(failure.into());
                     }
-                    queue.run(&mut applier, &mailbox).await;
+                    queue.run(applier, mailbox).await;
                 }
             })?;
         Ok((worker, terms_sender, receiver))

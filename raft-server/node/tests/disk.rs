@@ -15,6 +15,7 @@ pub(crate) struct Disk {
     log: MemLogStore,
     pub(crate) fails: AtomicBool,
     pub(crate) panics: AtomicBool,
+    pub(crate) never_blocks: AtomicBool,
     /// Writes do not return while a test holds this lock.
     pub(crate) hang: tokio::sync::Mutex<()>,
     /// Which thread wrote last.
@@ -59,11 +60,17 @@ impl LogStore for DiskStore {
     }
 
     fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
-        drop(self.disk.hang.blocking_lock());
+        if !self.never_blocks() {
+            drop(self.disk.hang.blocking_lock());
+        }
         self.inject_faults()?;
         *self.disk.written_on.lock().expect("no panic under this lock") =
             Some(thread::current().id());
         self.log.persist(changes)
+    }
+
+    fn never_blocks(&self) -> bool {
+        self.disk.never_blocks.load(Ordering::SeqCst)
     }
 
     /// It states what it can: the node calls it on its own thread nevertheless.

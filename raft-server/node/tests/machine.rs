@@ -5,7 +5,7 @@ use std::thread::{self, ThreadId};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
 use raft_core::{LogId, LogIndex};
 use tokio::sync::Notify;
@@ -35,6 +35,9 @@ pub(crate) struct MachineState {
     pub(crate) refuses_states: bool,
     /// Which thread applied the last command.
     pub(crate) applied_on: Option<ThreadId>,
+    pub(crate) never_blocks: bool,
+    /// The threads that have captured the state, or were asked for a digest.
+    pub(crate) long_calls_on: Vec<ThreadId>,
     pub(crate) staged_bytes_per_command: u64,
     /// The number of commands in the largest flush.
     pub(crate) flush_len_max: usize,
@@ -75,6 +78,10 @@ impl StateMachine for Machine {
         Ok(())
     }
 
+    fn never_blocks(&self) -> bool {
+        self.state().never_blocks
+    }
+
     /// It states what it can: the node calls it on its own thread nevertheless.
     fn is_quick(&self) -> bool {
         true
@@ -99,8 +106,15 @@ impl StateMachine for Machine {
 
     /// The commands, one line each.
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        self.state().long_calls_on.push(thread::current().id());
         let lines: String = self.commands().into_iter().map(|command| command + "\n").collect();
         Ok(Box::new(Bytes::from(lines)))
+    }
+
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let mut state = self.state();
+        state.long_calls_on.push(thread::current().id());
+        Ok(state.never_blocks.then_some(StateDigest { version: 1, value: 0 }))
     }
 
     fn state_check(&self) -> Option<StateCheck> {

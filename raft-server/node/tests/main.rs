@@ -23,6 +23,7 @@ mod machine;
 mod managed;
 mod members;
 mod membership;
+mod never_blocks;
 mod quorum_guard;
 mod reads;
 mod recordings;

@@ -109,6 +109,11 @@ impl<S: LogStore> LogStore for Port<S> {
         Ok(())
     }
 
+    /// A simulation decides how long a call takes.
+    fn never_blocks(&self) -> bool {
+        false
+    }
+
     fn is_quick(&self) -> bool {
         self.with(|store| store.is_quick())
     }
@@ -153,6 +158,11 @@ impl<M: StateMachine> StateMachine for Port<M> {
         let durable = self.with(M::durable_applied)?.max(made.unwrap_or_default());
         self.host.harness.on_durably_applied(durable);
         Ok(durable)
+    }
+
+    /// A simulation decides how long a call takes.
+    fn never_blocks(&self) -> bool {
+        false
     }
 
     fn is_quick(&self) -> bool {

@@ -179,6 +179,23 @@ impl Driver {
 
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
+        if !(self.threads.is_driver_executing() && self.shared.mailbox.has_content()) {
+            self.set_timer();
+        }
+        if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
+        {
+            // The other groups come before the next cycle.
+            yield_turn().await;
+        }
+        let Self { shared, arrivals, timer, .. } = self;
+        poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
+            Poll::Ready(()) => Poll::Ready(()),
+            Poll::Pending => timer.poll(context),
+        })
+        .await;
+    }
+
+    fn set_timer(&mut self) {
         let others = [
             self.requests.deadline(),
             self.peers.deadline(),
@@ -196,26 +213,18 @@ impl Driver {
         };
         let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
-        if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
-        {
-            // The other groups come before the next cycle.
-            yield_turn().await;
-        }
-        let Self { shared, arrivals, timer, .. } = self;
-        poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
-            Poll::Ready(()) => Poll::Ready(()),
-            Poll::Pending => timer.poll(context),
-        })
-        .await;
     }
 
     /// Lets other tasks run. With several pending requests that happens after every cycle, so that the
     /// next one finds the requests of all callers; otherwise when the task's budget is used up.
     async fn yield_to_tasks(&mut self) {
-        if self.requests.len() > 1 && !is_polled_inline() {
-            tokio::task::yield_now().await;
-        } else {
+        if self.requests.len() <= 1 || is_polled_inline() {
             tokio::task::coop::consume_budget().await;
+        } else if self.threads.is_driver_executing() {
+            // No thread works meanwhile, so the driver does not wait until the runtime has run out of tasks.
+            yield_turn().await;
+        } else {
+            tokio::task::yield_now().await;
         }
     }
 

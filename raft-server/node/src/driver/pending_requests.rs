@@ -37,6 +37,8 @@ pub(crate) struct PendingRequests {
     /// The last id that was used.
     last: u64,
     ages: Ages,
+    /// Proposals with the time of their admission; empty between calls.
+    ended: Vec<(Timestamp, ProposalSender, Result<AppliedCommand, ProposeError>)>,
     /// The time of the current cycle.
     now: Timestamp,
     requests_max: usize,
@@ -95,6 +97,7 @@ impl PendingRequests {
             proposals: 0,
             bytes: 0,
             last: 0,
+            ended: Vec::new(),
             ages: Ages::new(time_max),
             now: Timestamp(0),
             requests_max: limits.pending_max,
@@ -277,9 +280,7 @@ impl PendingRequests {
     pub(crate) fn complete(&mut self, report: ApplierReport) -> Option<Input> {
         match report {
             ApplierReport::Applied { last, outputs } => {
-                for (id, output) in outputs {
-                    self.complete_proposal(id, Ok(output));
-                }
+                self.complete_proposals(outputs.into_iter().map(|(id, output)| (id, Ok(output))));
                 Some(Input::Applied(last))
             }
             ApplierReport::Durable(index) => Some(Input::DurablyApplied(index)),
@@ -287,7 +288,8 @@ impl PendingRequests {
                 if let Some(id) = request {
                     self.counters.proposals_failed_otherwise.add(1);
                     let ApplyFailure { index, reason } = failure.clone();
-                    self.complete_proposal(id, Err(ProposeError::ApplyFailed { index, reason }));
+                    let error = ProposeError::ApplyFailed { index, reason };
+                    self.complete_proposals([(id, Err(error))].into_iter());
                 }
                 Some(Input::ApplyFailed(failure))
             }
@@ -334,6 +336,7 @@ impl PendingRequests {
     /// Frees the room of requests that have ended.
     pub(crate) fn shrink(&mut self) {
         self.requests.shrink_to_fit();
+        self.ended.shrink_to_fit();
     }
 
     fn count_refused_proposal(&self, result: &Outcome) {
@@ -347,12 +350,28 @@ impl PendingRequests {
         counter.add(1);
     }
 
-    fn complete_proposal(&mut self, id: RequestId, result: Result<AppliedCommand, ProposeError>) {
-        if let Some(Charged { request: Pending::Proposal(outcome), admitted, .. }) = self.remove(id)
-        {
-            self.counters.proposal_time.record(self.now.since(admitted));
+    /// The callers are woken last and together: a thread that is woken for one of them then finds the others.
+    fn complete_proposals(
+        &mut self,
+        results: impl Iterator<Item = (RequestId, Result<AppliedCommand, ProposeError>)>,
+    ) {
+        let mut ended = std::mem::take(&mut self.ended);
+        for (id, result) in results {
+            if let Some(Charged { request: Pending::Proposal(outcome), admitted, .. }) =
+                self.remove(id)
+            {
+                ended.push((admitted, outcome, result));
+            }
+        }
+        for batch in ended.chunk_by(|one, next| one.0 == next.0) {
+            self.counters
+                .proposal_time
+                .record_times(self.now.since(batch[0].0), batch.len() as u64);
+        }
+        for (_, outcome, result) in ended.drain(..) {
             let _ = outcome.send(result);
         }
+        self.ended = ended;
     }
 
     fn complete_query(&mut self, id: RequestId, result: Result<Bytes, QueryError>) {

@@ -8,7 +8,14 @@ pub(crate) struct Count(AtomicU64);
 
 impl Count {
     pub(crate) fn add(&self, amount: u64) {
-        self.0.fetch_add(amount, Ordering::Relaxed);
+        if amount > 0 {
+            self.0.fetch_add(amount, Ordering::Relaxed);
+        }
+    }
+
+    /// A cheaper [`add`](Self::add) for a counter that one thread at a time changes.
+    pub(crate) fn add_alone(&self, amount: u64) {
+        self.set(self.get().wrapping_add(amount));
     }
 
     pub(crate) fn set(&self, value: u64) {

@@ -52,10 +52,15 @@ pub struct DurationRecorder {
 impl DurationRecorder {
     /// Counts one duration.
     pub fn record(&self, duration: Duration) {
+        self.record_times(duration, 1);
+    }
+
+    /// Counts a duration so many times.
+    pub(crate) fn record_times(&self, duration: Duration, times: u64) {
         let place = |bounds: &[Duration]| bounds.partition_point(|bound| *bound < duration);
         let short = self.buckets.get(place(&DURATION_BUCKETS));
-        short.unwrap_or_else(|| &self.long[place(&LONG_DURATION_BUCKETS)]).add(1);
-        self.sum_nanos.add(nanos(duration));
+        short.unwrap_or_else(|| &self.long[place(&LONG_DURATION_BUCKETS)]).add(times);
+        self.sum_nanos.add(nanos(duration).saturating_mul(times));
     }
 
     /// The durations so far, and the last bucket in parts.

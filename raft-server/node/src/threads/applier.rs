@@ -13,7 +13,7 @@ use raft_core::{
 use raft_inline_tasks::then_poll_woken;
 
 use super::digests::{DeferredDigests, DigestSchedule};
-use super::executor::Executor;
+use super::executor::{BatchSize, Executor};
 use crate::capture::{CapturePurpose, Captured, Form};
 use crate::consistency::AppliedCommand;
 use crate::error::StopReason;
@@ -51,6 +51,7 @@ pub(crate) enum ApplierTask {
 /// Owns the state machine on its thread.
 pub(crate) struct Applier {
     state_machine: Box<dyn StateMachine>,
+    never_blocks: bool,
     mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
     state: ApplyState,
@@ -97,6 +98,24 @@ impl Executor<ApplierTask> for Applier {
             })
         })
     }
+
+    fn never_blocks(&self) -> bool {
+        self.never_blocks
+    }
+
+    /// Captures, restores and digests take a time that grows with the state.
+    fn is_brief(&self, batch: &[ApplierTask]) -> bool {
+        let mut size = BatchSize::default();
+        batch.iter().all(|task| match task {
+            ApplierTask::Apply(committed) => {
+                size.admit_entries(committed.entries())
+                    && !committed.entries().iter().any(|entry| self.digests.may_follow(entry))
+            }
+            ApplierTask::Query(_, query) => size.admit(1, query.len() as u64),
+            ApplierTask::Resume(_) => true,
+            ApplierTask::Restore(_) | ApplierTask::Capture(_) => false,
+        })
+    }
 }
 
 impl Applier {
@@ -111,6 +130,7 @@ impl Applier {
     ) -> Self {
         state_machine.defer_digests(Arc::new(DeferredDigests(Arc::clone(&mailbox))));
         Self {
+            never_blocks: state_machine.never_blocks(),
             state_machine,
             mailbox,
             counters,
@@ -153,7 +173,7 @@ impl Applier {
             self.counters.batch_time.record(started.elapsed());
         }
         let report = || flushed.into_iter().for_each(|report| self.report(report));
-        if is_small {
+        if is_small && !self.never_blocks {
             then_poll_woken(report)
         } else {
             report()
@@ -180,7 +200,7 @@ impl Applier {
     }
 
     fn on_progress(&self) {
-        self.counters.applier_steps.add(u64::from(!self.has_failed));
+        self.counters.applier_steps.add_alone(u64::from(!self.has_failed));
     }
 
     fn apply(&mut self, committed: &CommittedEntries) -> Result<(), StopReason> {
@@ -214,7 +234,7 @@ impl Applier {
             }
             self.has_failed = self.state != ApplyState::Applying;
             self.on_progress();
-            if !self.has_failed {
+            if !self.has_failed && self.digests.may_follow(entry) {
                 self.digest(entry.index())?;
             }
             let unflushed_bytes = self.unflushed.output_bytes + self.state_machine.staged_bytes();

@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use raft_core::ports::{DigestSink, StateDigest, StateMachine, StorageFailure};
-use raft_core::{LogId, LogIndex};
+use raft_core::{Entry, LogId, LogIndex, Payload};
 
 use crate::mailbox::{DeferredDigest, Mailbox};
 
@@ -40,6 +40,13 @@ impl DigestSchedule {
     pub(crate) fn is_due(&self, index: LogIndex) -> bool {
         let is_due = |interval| index.get() % interval == 0 || index == self.membership;
         index > INITIAL && self.interval.is_some_and(is_due)
+    }
+
+    /// Whether a digest may be due after this entry. The entry need not be applied yet.
+    pub(crate) fn may_follow(&self, entry: &Entry) -> bool {
+        entry.index() == INITIAL
+            || matches!(entry.payload, Payload::Membership(_))
+            || self.is_due(entry.index())
     }
 
     /// The digest of the state after this entry, if one is due.

@@ -16,12 +16,14 @@ pub(crate) enum LogWriter {
 }
 
 impl LogWriter {
-    pub(crate) fn push_all(&self, tasks: &mut Vec<LogTask>) {
+    /// Returns whether the caller has executed the tasks itself.
+    pub(crate) fn push_all(&self, tasks: &mut Vec<LogTask>) -> bool {
         match self {
-            Self::Own(worker) => worker.push_all(tasks),
+            Self::Own(worker) => return worker.push_all(tasks),
             Self::Shared(..) if tasks.is_empty() => {}
             Self::Shared(log, _) => log.submit(tasks),
         }
+        false
     }
 
     /// Waits until all changes are written. Returns false if a call of the store does not return.

@@ -28,7 +28,7 @@ impl<T> OnDemand<T> {
             self.worker = Some(Box::new(start()));
         }
         match &self.worker {
-            Some(worker) => worker.push_all(items),
+            Some(worker) => _ = worker.push_all(items),
             None => items.clear(),
         }
     }

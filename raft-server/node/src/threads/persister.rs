@@ -7,7 +7,7 @@ use raft_core::ports::{LogStore, StoreError};
 use raft_core::{Entry, LogId, Persist};
 use raft_inline_tasks::then_poll_woken;
 
-use super::executor::Executor;
+use super::executor::{BatchSize, Executor};
 use super::work_queue::KEPT_ITEMS;
 use crate::error::StopReason;
 use crate::log_task::LogTask;
@@ -20,6 +20,7 @@ const INLINE_BYTES_MAX: u64 = 16 << 10;
 /// Owns the log store on its thread.
 pub(crate) struct Persister {
     pub(crate) store: Box<dyn LogStore>,
+    pub(crate) never_blocks: bool,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<Counters>,
     /// Empty between batches.
@@ -37,6 +38,21 @@ impl Executor<LogTask> for Persister {
             }
         }
         self.write(compact_to).map_err(|error| StopReason::Storage(Arc::new(error)))
+    }
+
+    fn never_blocks(&self) -> bool {
+        self.never_blocks
+    }
+
+    /// To remove entries takes a time that the task does not show.
+    fn is_brief(&self, batch: &[LogTask]) -> bool {
+        let mut size = BatchSize::default();
+        batch.iter().all(|task| match task {
+            LogTask::Persist(Persist { reset: None, truncate_from: None, entries, .. }) => {
+                size.admit_entries(entries)
+            }
+            LogTask::Persist(_) | LogTask::Compact(_) => false,
+        })
     }
 }
 
@@ -57,7 +73,7 @@ impl Persister {
             self.counters.persist_time.record(started.elapsed());
             self.counters.persists.add(persists.len() as u64);
             let report = || self.mailbox.post(|arrivals| arrivals.persisted = Some(durable));
-            if bytes <= INLINE_BYTES_MAX {
+            if bytes <= INLINE_BYTES_MAX && !self.never_blocks {
                 then_poll_woken(report)
             } else {
                 report()

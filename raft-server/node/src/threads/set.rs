@@ -27,6 +27,8 @@ pub(crate) struct Threads {
     tasks: Vec<ApplierTask>,
     snapshot_tasks: Vec<SnapshotTask>,
     applier_tasks: u64,
+    /// Whether the driver has ever called a port itself.
+    has_executed: bool,
 }
 
 impl Threads {
@@ -46,6 +48,7 @@ impl Threads {
             tasks: Vec::new(),
             snapshot_tasks: Vec::new(),
             applier_tasks: 0,
+            has_executed: false,
         }
     }
 
@@ -90,11 +93,11 @@ impl Threads {
         self.tasks.push(ApplierTask::Query(id, query));
     }
 
-    /// Passes the collected work to all threads but the applier. The driver never calls a port itself, however quick that
-    /// was so far: a call that does not return would hold up heartbeats, and the step-down of a leader
-    /// whose disk makes no progress.
+    /// Passes the collected work to all threads but the applier. The driver calls a port itself only if that declares
+    /// that it never blocks, however quick it was so far: a call that does not return would hold up heartbeats, and the
+    /// step-down of a leader whose disk makes no progress.
     pub(crate) fn submit(&mut self) {
-        self.persister.push_all(&mut self.log_tasks);
+        self.has_executed |= self.persister.push_all(&mut self.log_tasks);
         self.log_reader.push_all(&mut self.reads);
         match &mut self.snapshot_writer {
             Some(writer) => writer.push_all(&mut self.snapshot_tasks),
@@ -110,7 +113,12 @@ impl Threads {
 
     pub(crate) fn submit_to_applier(&mut self) {
         self.applier_tasks += self.tasks.len() as u64;
-        self.applier.push_all(&mut self.tasks);
+        self.has_executed |= self.applier.push_all(&mut self.tasks);
+    }
+
+    /// Whether the driver calls a port itself. It then finds the report in the mailbox right after its cycle.
+    pub(crate) const fn is_driver_executing(&self) -> bool {
+        self.has_executed
     }
 
     /// How many tasks were passed to the applier.

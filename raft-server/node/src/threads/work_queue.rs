@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::{fmt, mem};
 
@@ -29,64 +29,93 @@ impl<T> fmt::Debug for WorkQueue<T> {
     }
 }
 
-#[derive(Debug)]
 struct State<T> {
     items: Vec<T>,
     /// The consumer while it waits. To wake it costs a system call.
     consumer: Option<Waker>,
     closed: bool,
+    /// Set only while the consumer waits.
+    lent: Option<Execution<T>>,
+}
+
+/// An executor, and the mailbox that gets its failure.
+struct Execution<T> {
+    executor: Box<dyn Executor<T>>,
+    mailbox: Arc<Mailbox>,
 }
 
 impl<T> WorkQueue<T> {
     pub(crate) fn new(thread: NodeThread, host: Host) -> Self {
-        let state = State { items: Vec::new(), consumer: None, closed: false };
+        let state = State { items: Vec::new(), consumer: None, closed: false, lent: None };
         Self { thread, host, state: Mutex::new(state) }
     }
 
     /// Executes what is queued, until the queue is closed or the work fails: then the queue is closed, and
     /// the node stops.
-    pub(crate) async fn run(&self, executor: &mut impl Executor<T>, mailbox: &Mailbox) {
-        let mut batch = Vec::new();
-        while self.take(&mut batch).await {
-            let executed = panic::catch_unwind(AssertUnwindSafe(|| executor.execute(&mut batch)));
-            let reason = match executed {
-                Ok(Ok(())) => continue,
-                Ok(Err(reason)) => reason,
-                Err(panic) => {
-                    let message = panic_message(panic.as_ref());
-                    StopReason::Panicked { part: self.thread.port(), message }
-                }
-            };
-            self.close();
-            return mailbox.fail(reason);
+    ///
+    /// While this waits, it lends an executor that never blocks to [`WorkQueue::push_all`]. In a simulation the host
+    /// decides when work is done, so nothing is lent.
+    pub(crate) async fn run(&self, executor: Box<dyn Executor<T>>, mailbox: Arc<Mailbox>) {
+        let lends = executor.never_blocks() && !self.host.is_simulated();
+        let (mut own, mut batch) = (Some(Execution { executor, mailbox }), Vec::new());
+        while self.take_lending(&mut batch, lends.then_some(&mut own)).await {
+            let execution = own.as_mut().expect("the executor is returned with the items");
+            if let Err(reason) = self.execute(execution, &mut batch) {
+                self.close();
+                return execution.mailbox.fail(reason);
+            }
         }
     }
 
-    /// Moves all items into the queue. After [`WorkQueue::close`] they are dropped.
-    pub(crate) fn push_all(&self, items: &mut Vec<T>) {
+    fn execute(&self, execution: &mut Execution<T>, batch: &mut Vec<T>) -> Result<(), StopReason> {
+        let executed = panic::catch_unwind(AssertUnwindSafe(|| execution.executor.execute(batch)));
+        executed.unwrap_or_else(|panic| {
+            let message = panic_message(panic.as_ref());
+            Err(StopReason::Panicked { part: self.thread.port(), message })
+        })
+    }
+
+    /// Moves all items into the queue, or executes them if they are brief and the executor is lent. After
+    /// [`WorkQueue::close`] they are dropped.
+    /// Returns whether it has executed them successfully.
+    pub(crate) fn push_all(&self, items: &mut Vec<T>) -> bool {
         if items.is_empty() {
-            return;
+            return false;
         }
         let mut state = self.state();
         if state.closed {
             items.clear();
-            return;
+            return false;
         }
-        if state.items.is_empty() {
-            mem::swap(&mut state.items, items);
-        } else {
+        if !state.items.is_empty() {
             state.items.append(items);
+        } else if let Some(lent) = state.lent.as_mut().filter(|it| it.executor.is_brief(items)) {
+            // Nobody waits for the lock: the consumer sleeps, and this is the only producer.
+            let Err(reason) = self.execute(lent, items) else { return true };
+            lent.mailbox.fail(reason);
+            state.closed = true;
+        } else {
+            mem::swap(&mut state.items, items);
         }
         wake(state);
+        false
     }
 
     /// Waits for items and exchanges them for the empty `batch`. False once the queue is closed
     /// and empty.
     pub(crate) async fn take(&self, batch: &mut Vec<T>) -> bool {
+        self.take_lending(batch, None).await
+    }
+
+    async fn take_lending(
+        &self,
+        batch: &mut Vec<T>,
+        mut own: Option<&mut Option<Execution<T>>>,
+    ) -> bool {
         if self.host.pool.is_some() {
             self.end_turn(batch).await;
         }
-        let has_items = poll_fn(|context| self.poll_take(context, batch)).await;
+        let has_items = poll_fn(|context| self.poll_take(context, batch, own.as_deref_mut())).await;
         if has_items
             && let Some(time) = self.host.work_time(self.thread)
             && !time.is_zero()
@@ -107,8 +136,18 @@ impl<T> WorkQueue<T> {
         }
     }
 
-    fn poll_take(&self, context: &Context<'_>, batch: &mut Vec<T>) -> Poll<bool> {
+    fn poll_take(
+        &self,
+        context: &Context<'_>,
+        batch: &mut Vec<T>,
+        own: Option<&mut Option<Execution<T>>>,
+    ) -> Poll<bool> {
         let mut state = self.state();
+        if let Some(own) = own {
+            let execution = own.take().or_else(|| state.lent.take());
+            let waits = state.items.is_empty() && !state.closed;
+            *(if waits { &mut state.lent } else { own }) = execution;
+        }
         if !state.items.is_empty() {
             mem::swap(&mut state.items, batch);
             return Poll::Ready(true);
@@ -152,7 +191,6 @@ fn wake<T>(mut state: MutexGuard<'_, State<T>>) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::thread;
 
     use super::*;

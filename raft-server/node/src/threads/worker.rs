@@ -118,9 +118,9 @@ impl<T: Send + 'static> Worker<T> {
 }
 
 impl<T> Worker<T> {
-    /// Moves all items into the queue of the thread.
-    pub(crate) fn push_all(&self, items: &mut Vec<T>) {
-        self.queue.push_all(items);
+    /// See [`WorkQueue::push_all`].
+    pub(crate) fn push_all(&self, items: &mut Vec<T>) -> bool {
+        self.queue.push_all(items)
     }
 
     /// Accepts no more work: the thread ends once it has finished what was submitted.

@@ -41,6 +41,10 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
         Ok(())
     }
 
+    fn never_blocks(&self) -> bool {
+        M::NEVER_BLOCKS
+    }
+
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         self.0.answer_encoded(query)
     }

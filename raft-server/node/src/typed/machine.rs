@@ -26,6 +26,10 @@ pub trait TypedMachine: Sized + Send + 'static {
     /// and implement [`migrate`](Self::migrate). A node refuses snapshots of a higher version.
     const STATE_VERSION: u32 = 1;
 
+    /// Whether [`execute`](Self::execute) and [`answer`](Self::answer) always return within microseconds. `InMemory` then
+    /// [never blocks](raft_core::ports::StateMachine::never_blocks). A managed machine ignores this: it writes a file.
+    const NEVER_BLOCKS: bool = false;
+
     /// Executes a committed command.
     fn execute(&mut self, command: Self::Command) -> Self::Output;
 
