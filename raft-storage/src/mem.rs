@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_core::ports::{LogReader, LogReset, LogStore, StoreError};
 use raft_core::{
-    BrokenMark, Entry, HardState, LogId, LogIndex, Membership, Payload, Persist, Recovered,
+    BrokenMark, Entries, Entry, HardState, LogId, LogIndex, Membership, Payload, Persist, Recovered,
 };
 
 use crate::outline::LogOutline;
@@ -29,7 +29,7 @@ pub struct MemLogStore {
 struct Disk {
     outline: LogOutline,
     /// Contiguous from the index after the base.
-    entries: VecDeque<Entry>,
+    entries: Runs,
     /// The newest membership at or before the base.
     base_membership: Option<(LogIndex, Membership)>,
     broken: Option<BrokenMark>,
@@ -129,6 +129,10 @@ impl LogStore for MemLogStore {
         outcome
     }
 
+    fn never_blocks(&self) -> bool {
+        true
+    }
+
     fn compact(&mut self, up_to: LogId) -> Result<(), StoreError> {
         self.check_usable()?;
         self.disk().compact(up_to)
@@ -148,10 +152,9 @@ impl Disk {
                 self.reset(reset);
             }
             if let Some(from) = change.truncate_from {
-                let keep = self.entries.partition_point(|entry| entry.index() < from);
-                self.entries.truncate(keep);
+                self.entries.remove_from(from);
             }
-            self.entries.extend(change.entries.iter().cloned());
+            self.entries.push(change.entries.clone());
             if let Some(broken) = &change.broken {
                 self.broken = Some(broken.clone());
             }
@@ -164,9 +167,9 @@ impl Disk {
     fn reset(&mut self, reset: &LogReset) {
         let LogReset { base, membership, keeps_later_entries } = reset;
         if *keeps_later_entries {
-            self.entries.retain(|entry| entry.index() > base.index);
+            self.entries.remove_before(base.index.next());
         } else {
-            self.entries.clear();
+            self.entries = Runs::default();
         }
         self.base_membership = Some(membership.clone());
     }
@@ -175,21 +178,52 @@ impl Disk {
         if !self.outline.may_compact(up_to)? {
             return Ok(());
         }
-        let count = self.offset_of(up_to.index.next());
-        let dropped = self.entries.drain(..count);
-        if let Some(newest) = dropped.rev().find_map(|entry| membership_of(&entry)) {
+        let dropped = self.entries.iter().take_while(|entry| entry.index() <= up_to.index);
+        if let Some(newest) = dropped.filter_map(membership_of).last() {
             self.base_membership = Some(newest);
         }
+        self.entries.remove_before(up_to.index.next());
         self.outline.terms.compact(up_to.index);
         Ok(())
     }
+}
 
-    /// The position in `entries` of an index after the base.
-    fn offset_of(&self, index: LogIndex) -> usize {
-        let distance = index.previous().distance_from(self.outline.terms.base().index);
-        usize::try_from(distance)
-            .map_or(self.entries.len(), |offset| offset.min(self.entries.len()))
+/// Contiguous entries, in the runs in which they were persisted, so that none is copied. No run is empty.
+#[derive(Clone, Debug, Default)]
+struct Runs(VecDeque<Entries>);
+
+impl Runs {
+    fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.0.iter().flatten()
     }
+
+    fn iter_from(&self, from: LogIndex) -> impl Iterator<Item = &Entry> {
+        let first = self.0.partition_point(|run| count_before(run, from) == run.len());
+        self.0.range(first..).flat_map(move |run| &run[count_before(run, from)..])
+    }
+
+    fn push(&mut self, run: Entries) {
+        self.0.extend((!run.is_empty()).then_some(run));
+    }
+
+    fn remove_from(&mut self, from: LogIndex) {
+        self.0.truncate(self.0.partition_point(|run| count_before(run, from) > 0));
+        if let Some(run) = self.0.back_mut() {
+            *run = run.part(0..count_before(run, from));
+        }
+    }
+
+    fn remove_before(&mut self, first: LogIndex) {
+        self.0.drain(..self.0.partition_point(|run| count_before(run, first) == run.len()));
+        if let Some(run) = self.0.front_mut() {
+            // A part would keep the removed commands in memory.
+            *run = run[count_before(run, first)..].to_vec().into();
+        }
+    }
+}
+
+fn count_before(run: &[Entry], index: LogIndex) -> usize {
+    run.partition_point(|entry| entry.index() < index)
 }
 
 /// Reads a [`MemLogStore`] from another thread.
@@ -211,7 +245,7 @@ impl LogReader for MemLogReader {
         }
         let mut entries = Vec::new();
         let mut weight_bytes = 0_u64;
-        for entry in disk.entries.range(disk.offset_of(from)..) {
+        for entry in disk.entries.iter_from(from) {
             if entry.index() > last {
                 break;
             }

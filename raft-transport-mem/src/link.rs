@@ -50,7 +50,7 @@ impl Link {
 
     /// Queues the message and, if no other sender is delivering, delivers the queue.
     pub(crate) fn push(&self, message: Message) {
-        {
+        let first = {
             let mut queue = self.lock();
             if queue.closed || queue.waiting.len() >= QUEUE_MESSAGES_MAX {
                 return;
@@ -60,8 +60,11 @@ impl Link {
                 return;
             }
             queue.delivering = true;
-        }
+            queue.waiting.pop_front()
+        };
         let mut delivery = Delivery { link: self, complete: false };
+        // Mostly it is the only one, and needs no vector.
+        first.into_iter().for_each(|message| self.inbox.deliver(message));
         while let Some(batch) = delivery.next_batch() {
             self.inbox.deliver_all(batch);
         }
