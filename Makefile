@@ -39,7 +39,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .DEFAULT_GOAL := help
 .PHONY: book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
 .PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
@@ -171,6 +171,10 @@ bench-groups: ## Measure hosts of thousands of groups, and dragonboat beside the
 bench-core-peers: benchmarks ## Measure raft-core and raft-rs side by side, in alternating turns
 	cd bench/peers/raft-rs && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release -- \
 		--core-bench "$(TARGET_DIR)/release/core-bench" --json "$(TARGET_DIR)/bench/core-peers.json" $(BENCH_ARGS)
+
+bench-node-peers: ## Measure the node and openraft side by side, in alternating turns; takes BENCH_ARGS
+	cd bench/peers/openraft && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release -- \
+		--directory "$(TARGET_DIR)" --json "$(TARGET_DIR)/bench/node-peers.json" $(BENCH_ARGS)
 
 # Short names for `make bench ONLY=PROGRAM BENCH_ARGS=...`.
 allocations: RUN = allocations-bench

@@ -15,6 +15,7 @@ check() (
     CARGO_TARGET_DIR="$target_dir/outside" "$cargo" clippy --locked --all-targets "${@:2}" -- -D warnings
 )
 
+check bench/peers/openraft
 check bench/peers/raft-rs
 check raft-testkit/mutants
 # Nothing is linked, so that any directory will do for RocksDB, and no instrumentation is needed.
