@@ -8,6 +8,7 @@ use crate::types::LogIndex;
 ///
 /// # Panics
 /// With the rule that is broken.
+#[inline]
 pub(crate) fn check(state: &NodeState) {
     let log = state.log();
     let base = log.base();
@@ -32,6 +33,7 @@ pub(crate) fn check(state: &NodeState) {
 ///
 /// # Panics
 /// If the entry is of an older term.
+#[inline]
 pub(crate) fn check_leader_commit(state: &NodeState, before: LogIndex) {
     let commit = state.commit_index();
     assert!(

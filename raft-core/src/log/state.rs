@@ -178,12 +178,19 @@ impl Log {
         }
     }
 
+    /// Whether there are changes since the last persist.
+    #[inline]
+    pub(crate) fn has_changed(&self) -> bool {
+        self.emitted != self.last().index || self.truncate_from.is_some() || self.reset.is_some()
+    }
+
     /// The changes since the last persist, if there are any; they are emitted with this one.
+    #[inline]
     pub(crate) fn emit_change(&mut self, id: PersistId) -> Option<LogChange> {
-        let last = self.last().index;
-        if self.reset.is_none() && self.truncate_from.is_none() && self.emitted == last {
+        if !self.has_changed() {
             return None;
         }
+        let last = self.last().index;
         self.tail.share();
         let from = self.emitted.next();
         let entries = self.tail.slice(from, last, usize::MAX, u64::MAX);
@@ -198,6 +205,7 @@ impl Log {
     }
 
     /// Every persist up to this number is durable.
+    #[inline]
     pub(crate) fn on_persisted(&mut self, id: PersistId) {
         while let Some(&(number, covers)) = self.in_flight.front()
             && number <= id
@@ -230,8 +238,11 @@ impl Log {
     }
 
     /// Drops durable entries from memory, oldest first, while there are more than `bytes_max`.
+    #[inline]
     pub(crate) fn shrink(&mut self, bytes_max: u64) {
-        self.tail.shrink(self.persisted, bytes_max);
+        if self.tail.bytes() > bytes_max {
+            self.tail.shrink(self.persisted, bytes_max);
+        }
     }
 
     /// Drops all durable entries from memory, and the room that they had.

@@ -182,7 +182,16 @@ impl Node {
     /// # Panics
     /// When an assertion of the algorithm fails, or the host breaks its contract (reports a persist
     /// that was never emitted). The node must not be used afterwards.
+    #[inline]
     pub fn step(&mut self, now: Timestamp, input: Input, effects: &mut Vec<Effect>) {
+        if self.recorder.is_some() {
+            self.process_and_record(now, input, effects);
+        } else {
+            self.process(now, input, effects);
+        }
+    }
+
+    fn process_and_record(&mut self, now: Timestamp, input: Input, effects: &mut Vec<Effect>) {
         let before = effects.len();
         if let Some(recorder) = self.recorder() {
             recorder.on_input(now, &input);
@@ -268,6 +277,7 @@ impl Node {
     }
 
     /// The state machine failed at an entry: the node retries it, or halts as a follower.
+    #[cold]
     fn on_apply_failed(&mut self, failure: ApplyFailure) -> Option<Transition> {
         let reason = self.state.on_apply_failed(failure)?;
         self.halted = true;
@@ -278,6 +288,7 @@ impl Node {
 }
 
 /// A halted node refuses requests and ignores every other input.
+#[cold]
 fn refuse_after_halt(input: Input, effects: &mut Vec<Effect>) {
     let refused =
         |id| Effect::Respond(Response { id, outcome: Outcome::Refused(Refusal::Stopped) });

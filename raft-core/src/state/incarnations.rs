@@ -59,6 +59,7 @@ enum SenderConfiguration {
 
 impl Incarnations {
     /// The incarnation of a peer to which messages are addressed, if it is known.
+    #[inline]
     pub(crate) fn current(&self, peer: NodeId) -> Option<Incarnation> {
         self.current.get(&peer).copied()
     }
@@ -72,6 +73,7 @@ impl Incarnations {
     ///
     /// # Errors
     /// When the incarnation is superseded, or not admitted.
+    #[inline]
     pub(crate) fn record(
         &mut self,
         message: &Message,
@@ -86,8 +88,9 @@ impl Incarnations {
         }
         // Until the first leader, voters acknowledge nothing.
         // Also if an earlier request of this incarnation was accepted: that does not admit it.
-        let is_met_voter = had_leader && membership.is_voter(peer);
-        let admitted = membership.incarnation(peer).or_else(|| current.filter(|_| is_met_voter));
+        let is_other_voter =
+            |met: &Incarnation| *met != sender && had_leader && membership.is_voter(peer);
+        let admitted = membership.incarnation(peer).or_else(|| current.filter(is_other_voter));
         match (admitted, sender_configuration(message, last_log)) {
             (Some(admitted), SenderConfiguration::NotLater) if admitted != sender => {
                 return Err(MessageRefusal::SenderNotAdmitted { sender, admitted });

@@ -137,21 +137,29 @@ impl NodeState {
     /// Ends a step: emits what is to be made durable, releases messages that depended on it,
     /// dispatches a snapshot and committed entries to the state machine, and drops entries from
     /// memory that can be read back from the store.
+    ///
+    /// Most steps need few of these parts, so each part begins with a cheap condition that is inlined here.
     pub(crate) fn finish_step(&mut self, effects: &mut Vec<Effect>) {
         self.settings.report_contradictions(self.memberships.current(), &mut self.effects);
-        let persist = self.persists.emit(&mut self.term, &mut self.log, self.now);
-        self.outbox.assign(persist.as_ref().map(|persist| persist.id), &self.persists);
-        if let Some(persist) = persist {
-            self.snapshots.on_persist_emitted(persist.id);
-            self.effects.push(Effect::Persist(persist));
-        }
+        let emitted = self.persists.is_due(&self.term, &self.log).then(|| self.emit_persist());
+        self.outbox.assign(emitted, &self.persists);
         self.outbox.release(self.term(), self.persists.durable(), self.effects.list());
-        self.end_decided_requests();
+        if self.undecided.deadline().is_some() || !self.unanswered.is_empty() {
+            self.end_decided_requests();
+        }
         self.restore_after_reset();
         self.dispatch_committed();
         self.observations.on_step(self.apply.applied(), self.apply.dispatched(), self.now);
         self.log.shrink(self.config().limits.tail_bytes_max);
         core::mem::swap(self.effects.list(), effects);
+    }
+
+    fn emit_persist(&mut self) -> PersistId {
+        let id = self.persists.next();
+        self.snapshots.on_persist_emitted(id);
+        let persist = self.persists.emit(&mut self.term, &mut self.log, self.now);
+        self.effects.push(Effect::Persist(persist));
+        id
     }
 
     /// Frees the memory of all durable entries.
@@ -177,8 +185,9 @@ impl NodeState {
         }
         let ready = self.ready_to_apply();
         let bytes_max = self.config().limits.apply_bytes_max;
-        while let Some(effect) =
-            self.apply.next_effect(&self.log, ready, bytes_max, &mut self.fetches)
+        while self.apply.dispatched() < ready
+            && let Some(effect) =
+                self.apply.next_effect(&self.log, ready, bytes_max, &mut self.fetches)
         {
             self.effects.push(effect);
         }

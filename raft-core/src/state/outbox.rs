@@ -72,6 +72,7 @@ const OTHERS_MAX: usize = 1024;
 
 impl Outbox {
     /// Holds a message until what it depends on is durable.
+    #[inline]
     pub(super) fn hold(&mut self, message: Message, depends_on: DependsOn) {
         self.unassigned.push_back((message, depends_on));
     }
@@ -82,7 +83,14 @@ impl Outbox {
     /// Messages beyond a budget are dropped, as a network may: while the disk is stalled, every
     /// heartbeat would add a response. The response to a later heartbeat carries the same index, and
     /// a candidate repeats its request in a later term.
+    #[inline]
     pub(super) fn assign(&mut self, emitted: Option<PersistId>, persists: &Persists) {
+        if !self.unassigned.is_empty() {
+            self.assign_each(emitted, persists);
+        }
+    }
+
+    fn assign_each(&mut self, emitted: Option<PersistId>, persists: &Persists) {
         while let Some((message, depends_on)) = self.unassigned.pop_front() {
             let is_full = if is_append_response(&message) {
                 self.held_count() - self.others >= APPEND_RESPONSES_MAX
@@ -112,11 +120,18 @@ impl Outbox {
     ///
     /// The cost is proportional to the number of released messages, and once a term to the number
     /// of held ones.
+    #[inline]
     pub(super) fn release(&mut self, current: Term, durable: PersistId, effects: &mut Vec<Effect>) {
         if self.term != current {
             self.term = current;
             self.retain_held(|message| message.term() == current);
         }
+        if !self.for_log.is_empty() || !self.for_hard_state.is_empty() {
+            self.send_durable(durable, effects);
+        }
+    }
+
+    fn send_durable(&mut self, durable: PersistId, effects: &mut Vec<Effect>) {
         let first_released = effects.len();
         while let Some(message) = self.pop_next_durable(durable) {
             match effects.get_mut(first_released..).and_then(<[Effect]>::last_mut) {
@@ -158,6 +173,7 @@ impl Outbox {
         Some(message)
     }
 
+    #[cold]
     fn retain_held(&mut self, keep: impl Fn(&Message) -> bool) {
         self.for_hard_state.retain(|held| keep(&held.message));
         self.for_log.retain(|held| keep(&held.message));

@@ -33,24 +33,23 @@ pub(crate) enum CarriesHardState {
 }
 
 impl Persists {
-    /// The persist with what has changed since the last one; `None` if nothing has.
-    pub(super) fn emit(
-        &mut self,
-        term: &mut TermState,
-        log: &mut Log,
-        now: Timestamp,
-    ) -> Option<Persist> {
+    /// Whether anything has changed since the last persist.
+    #[inline]
+    pub(super) fn is_due(&self, term: &TermState, log: &Log) -> bool {
+        log.has_changed() || term.has_changed() || self.broken.is_some()
+    }
+
+    /// The persist with what has changed since the last one.
+    #[inline]
+    pub(super) fn emit(&mut self, term: &mut TermState, log: &mut Log, now: Timestamp) -> Persist {
         let id = self.next();
         let change = log.emit_change(id);
-        if change.is_none() && !term.has_changed() && self.broken.is_none() {
-            return None;
-        }
         let hard_state =
             if term.has_changed() { CarriesHardState::Yes } else { CarriesHardState::No };
         self.on_emitted(hard_state, now);
         term.on_emitted();
         let LogChange { reset, truncate_from, entries } = change.unwrap_or_default();
-        Some(Persist {
+        Persist {
             id,
             // In every persist: it carries the commit index, from which a restart proceeds.
             hard_state: Some(term.hard_state()),
@@ -58,7 +57,7 @@ impl Persists {
             truncate_from,
             entries,
             broken: self.broken.take(),
-        })
+        }
     }
 
     /// The next persist marks the log as broken.
@@ -96,6 +95,7 @@ impl Persists {
     }
 
     /// Every persist up to this number is durable. A repeated report has no effect.
+    #[inline]
     pub(super) fn on_durable(&mut self, id: PersistId, now: Timestamp) {
         assert!(id <= self.last, "only persists that were emitted are reported as durable");
         if id > self.durable {

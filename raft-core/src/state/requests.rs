@@ -56,8 +56,10 @@ impl NodeState {
     /// The leader of the current term is in contact, so that term will not end soon and decide about the proposals
     /// that it has not responded to.
     pub(crate) fn end_unanswered_requests(&mut self) {
-        let requests = self.unanswered.take_from(self.term());
-        self.effects.respond_all(requests, self.unknown());
+        if !self.unanswered.is_empty() {
+            let requests = self.unanswered.take_from(self.term());
+            self.effects.respond_all(requests, self.unknown());
+        }
     }
 
     /// Until when a proposal whose leader is lost now waits for its outcome; `None` if it does not wait.
@@ -68,6 +70,7 @@ impl NodeState {
     }
 
     /// Comes before committed entries are dispatched: a request gets its output with its entry.
+    #[cold]
     pub(super) fn end_decided_requests(&mut self) {
         let now = self.now();
         for (request, decision) in self.take_decided_requests() {

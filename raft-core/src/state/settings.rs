@@ -85,6 +85,7 @@ impl SettingsInForce {
     }
 
     /// Reports the rules that the settings of the cluster break together with the node's own.
+    #[inline]
     pub(super) fn report_contradictions(&mut self, in_force: &Membership, effects: &mut Effects) {
         let Some(version) = self.unreported.take() else { return };
         for rule in self.config.contradictions(&in_force.settings) {

@@ -39,6 +39,10 @@ impl UnansweredProposals {
         self.messages.push((sent, deadline));
     }
 
+    pub(super) const fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
     /// The lowest commit index at which one of them was sent.
     pub(crate) fn commit_at_forwarding(&self) -> Option<LogIndex> {
         self.messages.iter().map(|(sent, _)| sent.commit).min()

@@ -8,6 +8,9 @@ use crate::types::LogIndex;
 /// of this term: entries of older terms are committed only along with one of this term (Raft
 /// §5.4.2, figure 8).
 pub(super) fn next_commit_index(state: &NodeState, replication: &Replication) -> Option<LogIndex> {
+    if state.commit_index() == state.log().last().index {
+        return None;
+    }
     let held = state.membership().quorum_index(|voter| {
         if voter == state.id() { state.log().persisted() } else { replication.match_index(voter) }
     });

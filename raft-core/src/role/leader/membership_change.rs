@@ -210,6 +210,9 @@ impl MembershipChanges {
         state: &mut NodeState,
         replication: &mut Replication,
     ) {
+        if self.promotions.is_empty() {
+            return;
+        }
         for promotion in core::mem::take(&mut self.promotions) {
             let is_idle = self.check_idle(state).is_ok();
             match is_idle.then(|| promotion.target(state, replication)) {

@@ -16,6 +16,7 @@ const AWAY_AFTER: Duration = Duration::from_secs(60);
 
 /// Sends a follower a snapshot if it needs one, responds, and none is on its way. Returns whether
 /// the follower needs one: then it gets no entries.
+#[inline]
 pub(super) fn replicate_by_snapshot(
     state: &mut NodeState,
     peer: NodeId,
@@ -26,9 +27,8 @@ pub(super) fn replicate_by_snapshot(
     if needs_compacted && !matches!(progress.mode, ReplicationMode::Snapshot(_)) {
         progress.begin_snapshot();
     }
-    let has_contact = state.is_recent(progress.last_contact);
     let ReplicationMode::Snapshot(snapshot) = &mut progress.mode else { return false };
-    if has_contact
+    if state.is_recent(progress.last_contact)
         && snapshot.is_due(state.now())
         && let Some(last) = send_snapshot(state, peer, round)
     {
@@ -38,6 +38,7 @@ pub(super) fn replicate_by_snapshot(
 }
 
 /// Sends the latest snapshot with its configuration, if a transfer can begin.
+#[cold]
 fn send_snapshot(state: &mut NodeState, to: NodeId, round: Round) -> Option<LogId> {
     let last = state.begin_snapshot_transfer(to)?;
     let in_force = state.memberships.at(last.index);

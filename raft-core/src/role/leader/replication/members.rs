@@ -63,6 +63,9 @@ impl Replication {
     /// The commit index has advanced. Begins a round if that commits the removal of a follower, so
     /// that the follower learns of it.
     pub(in crate::role::leader) fn announce_removals(&mut self, state: &mut NodeState) {
+        if self.progress.values().all(|progress| progress.departure.is_none()) {
+            return;
+        }
         let (commit, now) = (state.commit_index(), state.now());
         let limit = state.config().election_timeout_min.saturating_mul(DEPARTURE_TIMEOUTS);
         let next_round = self.round.next();

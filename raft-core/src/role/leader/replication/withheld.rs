@@ -64,12 +64,12 @@ impl Replication {
 
     /// More copies of the log are durable. Sends the entries that were withheld and are no longer.
     pub(in crate::role::leader) fn release_withheld(&mut self, state: &mut NodeState) {
+        if self.progress.values().all(|progress| progress.withheld_from.is_none()) {
+            return;
+        }
         let followers = self.progress.iter();
         let withheld = followers.filter(|(_, progress)| progress.withheld_from.is_some());
         let withheld: Vec<NodeId> = withheld.map(|(&peer, _)| peer).collect();
-        if withheld.is_empty() {
-            return;
-        }
         self.withhold(state);
         for peer in withheld {
             if let Some(progress) = self.progress.get_mut(&peer) {
