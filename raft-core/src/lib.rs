@@ -258,6 +258,7 @@ mod log;
 mod membership;
 mod message;
 mod node;
+mod node_map;
 pub mod ports;
 mod prng;
 mod progress;

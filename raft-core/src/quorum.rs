@@ -27,13 +27,18 @@ pub(crate) fn majority_index(
     voters: &BTreeSet<NodeId>,
     held: &mut impl FnMut(NodeId) -> LogIndex,
 ) -> LogIndex {
-    // On the stack: this runs for every response of every follower.
-    let mut indexes = [LogIndex::ZERO; MEMBERS_MAX];
+    // On the stack, and mostly short: this runs for every response of every follower.
+    const FEW: usize = 8;
+    let indexes: &mut [LogIndex] = if voters.len() <= FEW {
+        &mut [LogIndex::ZERO; FEW]
+    } else {
+        &mut [LogIndex::ZERO; MEMBERS_MAX]
+    };
     let count = voters.len().min(MEMBERS_MAX);
+    let indexes = &mut indexes[..count];
     for (slot, &voter) in indexes.iter_mut().zip(voters) {
         *slot = held(voter);
     }
-    let indexes = &mut indexes[..count];
     indexes.sort_unstable_by(|a, b| b.cmp(a));
     indexes.get(majority_of(voters.len()) - 1).copied().unwrap_or(LogIndex::ZERO)
 }

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::entries::{Entries, count_within};
 use crate::entry::Entry;
@@ -45,6 +46,7 @@ impl Recorded for Run {
 }
 
 impl Run {
+    #[inline]
     fn new(first: LogIndex, entries: Entries) -> Self {
         let bytes = weight_of(&entries);
         Self { first, entries, bytes }
@@ -86,6 +88,7 @@ impl Tail {
     }
 
     /// Appends entries without a copy.
+    #[inline]
     pub(super) fn push_all(&mut self, entries: Entries) {
         self.share();
         let Some(first) = entries.first().map(Entry::index) else { return };
@@ -97,6 +100,7 @@ impl Tail {
     }
 
     /// From now on slices share the entries that were pushed one by one.
+    #[inline]
     pub(super) fn share(&mut self) {
         if !self.unshared.is_empty() {
             let first = self.next_of_runs();
@@ -163,16 +167,16 @@ impl Tail {
 
     /// The position of the run that holds the entry at `index`; the number of runs if it is not shared
     /// yet. Nearly always it is one of the newest.
+    #[inline]
     fn run_with(&self, index: LogIndex) -> usize {
         const NEWEST: usize = 8;
-        let newest = self.runs.len().saturating_sub(NEWEST);
-        let is_before = |run: &Run| run.next() <= index;
-        match self.runs.get(newest) {
-            Some(run) if run.first <= index => {
-                newest + self.runs.range(newest..).take_while(|run| is_before(run)).count()
-            }
-            Some(_) | None => self.runs.partition_point(is_before),
+        let count = self.runs.len();
+        if !self.unshared.is_empty() && index >= self.next_of_runs() {
+            return count;
         }
+        let mut newest = (0..count).rev().take(NEWEST);
+        let found = newest.find(|&at| self.runs[at].first <= index);
+        found.unwrap_or_else(|| self.runs.partition_point(|run| run.next() <= index))
     }
 
     /// The entries from `from` to `last` within both limits; at least one if any is held. They are
@@ -190,6 +194,27 @@ impl Tail {
             return Entries::new();
         }
         let at = self.run_with(from);
+        // Nearly always the caller wants exactly what was appended together.
+        if let Some(run) = self.runs.get(at)
+            && (run.first, run.next()) == (from, next)
+            && run.bytes <= bytes_max
+            && run.entries.len() <= entries_max
+        {
+            return run.entries.clone();
+        }
+        self.slice_from_run(at, from..next, entries_max, bytes_max)
+    }
+
+    /// As [`Self::slice`], for indexes that are held. `at` is the position of the run with the first of them.
+    #[inline(never)]
+    fn slice_from_run(
+        &self,
+        at: usize,
+        indexes: Range<LogIndex>,
+        entries_max: usize,
+        bytes_max: u64,
+    ) -> Entries {
+        let Range { start: from, end: next } = indexes;
         match self.runs.get(at) {
             Some(run) if next <= run.next() => {
                 let (start, end) = (offset(run.first, from), offset(run.first, next));
@@ -214,6 +239,7 @@ impl Tail {
     }
 }
 
+#[inline]
 fn weight_of(entries: &[Entry]) -> u64 {
     entries.iter().map(Entry::weight_bytes).sum()
 }

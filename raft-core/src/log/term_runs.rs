@@ -79,6 +79,7 @@ impl TermRuns {
 
     /// The term at an index: of the base, of a covered entry, or `None`.
     #[must_use]
+    #[inline]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -96,6 +97,7 @@ impl TermRuns {
 
     /// Whether the entry with this term and index is covered, or is the base.
     #[must_use]
+    #[inline]
     pub fn contains(&self, id: LogId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }

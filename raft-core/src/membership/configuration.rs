@@ -139,6 +139,7 @@ impl Membership {
 
     /// The bytes of memory that it takes, approximately; more than its encoded form has.
     #[must_use]
+    #[cold]
     pub(crate) fn weight_bytes(&self) -> u64 {
         /// The memory of an id in the nodes of a set, which are at least half full.
         const MEMBER_BYTES: u64 = 24;

@@ -53,6 +53,7 @@ impl LogSlice {
     ///
     /// # Panics
     /// If the entries do not begin after `prev`, or leave a gap.
+    #[inline]
     pub(crate) fn of_own_log(prev: LogId, entries: Entries) -> Self {
         let first = entries.first().map(Entry::index);
         assert!(first.is_none_or(|first| first == prev.index.next()), "entries follow prev");

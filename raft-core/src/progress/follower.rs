@@ -113,6 +113,7 @@ impl Progress {
 
     /// The follower's log agrees, durably, up to here. The leader's log has the entries after `base`,
     /// and the follower may get those up to `last`; `round` is the round in progress.
+    #[inline]
     pub(crate) fn on_matched(
         &mut self,
         match_index: LogIndex,

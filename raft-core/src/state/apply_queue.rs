@@ -101,6 +101,7 @@ impl ApplyQueue {
     /// The next batch for the state machine, or the request for entries that are no longer in
     /// memory. `ready` is the last entry that is committed and durable here. `None` if there is
     /// nothing to do now, or if batches of `bytes_max` are outstanding.
+    #[inline]
     pub(super) fn next_effect(
         &mut self,
         log: &Log,
@@ -171,6 +172,7 @@ impl ApplyQueue {
     }
 
     /// The state machine has applied every entry up to `index`, which is above the last one.
+    #[inline]
     pub(super) fn on_applied(&mut self, index: LogIndex) {
         assert!(index > self.applied, "the applied index never falls");
         self.applied = index;
@@ -323,6 +325,7 @@ impl ApplyQueue {
 
     /// Registers the entry of a proposal, and the request that waits for it. Called in ascending order
     /// of index.
+    #[inline]
     pub(crate) fn register_proposed(
         &mut self,
         entry: &Entry,
@@ -393,20 +396,22 @@ impl ApplyQueue {
     }
 
     fn remove_proposed_to(&mut self, index: LogIndex) {
-        let count = self.proposed.partition_point(|proposed| proposed.index <= index);
-        let removed_bytes: u64 =
-            self.proposed.drain(..count).map(|proposed| proposed.weight_bytes).sum();
-        self.proposed_bytes -= removed_bytes;
+        while let Some(proposed) = self.proposed.front()
+            && proposed.index <= index
+        {
+            self.proposed_bytes -= proposed.weight_bytes;
+            self.proposed.pop_front();
+        }
     }
 
     /// The request that waits for each of these entries; none at all if there is no request.
     fn requests_for(&self, entries: &[Entry]) -> Vec<Option<RequestId>> {
         let Some(first) = entries.first().map(Entry::index) else { return Vec::new() };
-        let at = self.proposed.partition_point(|proposed| proposed.index < first);
-        let mut proposed = self.proposed.range(at..).peekable();
-        if proposed.peek().is_none() {
+        if self.proposed.back().is_none_or(|last| last.index < first) {
             return Vec::new();
         }
+        let at = self.proposed.partition_point(|proposed| proposed.index < first);
+        let mut proposed = self.proposed.range(at..).peekable();
         let request_at =
             |entry: &Entry| proposed.next_if(|proposed| proposed.index == entry.index())?.request;
         entries.iter().map(request_at).collect()

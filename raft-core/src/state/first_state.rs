@@ -7,6 +7,7 @@ use crate::types::{LogId, LogIndex, NodeId};
 const FIRST_STATE: LogId = LogId::FIRST_STATE;
 
 /// Whether a log has no entry of a leader: it is empty, or holds only what a bootstrap wrote.
+#[inline]
 pub(crate) fn is_before_first_leader(log: &Log, memberships: &Memberships) -> bool {
     log.last() == LogId::ORIGIN || log.last() == FIRST_STATE && is_base(log, memberships)
 }
@@ -15,6 +16,7 @@ pub(crate) fn is_before_first_leader(log: &Log, memberships: &Memberships) -> bo
 ///
 /// The id of a first state does not identify its content: a node that bootstraps again, after the loss of its disk,
 /// has that id with whatever state it was given. So only founders continue after it. Others get a later snapshot.
+#[inline]
 pub(crate) fn base_for(peer: NodeId, log: &Log, memberships: &Memberships) -> LogIndex {
     let is_founder = || {
         let pinned = memberships.current().incarnation(peer);
@@ -28,6 +30,7 @@ pub(crate) fn base_for(peer: NodeId, log: &Log, memberships: &Memberships) -> Lo
 }
 
 /// The first entry of a leader is empty: only a bootstrap puts a configuration there.
+#[inline]
 fn is_base(log: &Log, memberships: &Memberships) -> bool {
     log.base() == FIRST_STATE
         && memberships.at(FIRST_STATE.index).is_some_and(|(index, _)| index == FIRST_STATE.index)

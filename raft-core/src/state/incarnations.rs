@@ -21,11 +21,11 @@
 //!   committed in its term. Until then a node takes the incarnation of a voter that it has met for the
 //!   pinned one, unless no leader was ever elected: before that a voter has nothing to lose.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::membership::Membership;
 use crate::message::{Body, Message, MessageRefusal};
+use crate::node_map::NodeMap;
 use crate::recorded::recorded;
 use crate::types::{Identity, Incarnation, LogId, NodeId};
 
@@ -33,7 +33,7 @@ use crate::types::{Identity, Incarnation, LogId, NodeId};
 /// latest one from which a message was accepted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Incarnations {
-    current: BTreeMap<NodeId, Incarnation>,
+    current: NodeMap<Incarnation>,
 }
 
 recorded!(Incarnations { current });

@@ -390,6 +390,7 @@ impl NodeState {
     }
 
     /// A configuration is appended, or in force again after a truncation.
+    #[cold]
     fn on_membership_in_force(&mut self) {
         let membership = self.memberships.current();
         self.incarnations.on_membership(membership);

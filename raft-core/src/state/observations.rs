@@ -6,6 +6,7 @@ use core::time::Duration;
 use crate::explain::VoteRefusal;
 use crate::membership::Membership;
 use crate::message::MessageRefusal;
+use crate::node_map::NodeMap;
 use crate::quorum::MEMBERS_MAX;
 use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId, Timestamp};
@@ -14,7 +15,7 @@ use crate::types::{LogIndex, NodeId, Timestamp};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observations {
     /// When a message of each member was last accepted.
-    contacts: BTreeMap<NodeId, Timestamp>,
+    contacts: NodeMap<Timestamp>,
     /// The last message of each member that was refused.
     refused_messages: BTreeMap<NodeId, (Timestamp, MessageRefusal)>,
     /// The candidate that was refused last.
@@ -37,6 +38,7 @@ recorded!(RefusedCandidate { candidate, reason, at });
 impl Observations {
     /// A message was accepted. Others than members are not recorded: they must not make the map
     /// grow.
+    #[inline]
     pub(crate) fn on_message(&mut self, from: NodeId, membership: &Membership, now: Timestamp) {
         if let Some(last) = self.contacts.get_mut(&from) {
             *last = now;

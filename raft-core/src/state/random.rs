@@ -109,6 +109,7 @@ impl RandomChoices {
 }
 
 impl ElectionTiming {
+    #[inline]
     pub(super) fn new(
         config: &Config,
         membership: &Membership,

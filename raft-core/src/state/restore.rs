@@ -38,6 +38,7 @@ impl Restore {
     }
 
     /// The state machine has applied more. It keeps up once a round takes less than `timeout`.
+    #[inline]
     pub(super) fn on_applied(
         &mut self,
         applied: LogIndex,

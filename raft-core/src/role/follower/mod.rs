@@ -403,7 +403,7 @@ fn append_to_log(
     }
     state.term.on_leader_commit(commit);
     let appends_anything = known < entries.len();
-    state.append_all(entries.part(known..entries.len()));
+    state.append_all(if known == 0 { entries } else { entries.part(known..entries.len()) });
     state.agreement.on_match(last_new, state.commit_index());
     // A delayed append may end before the commit index or before the end of the log.
     state.commit_to(commit.min(last_new).min(state.log().last().index));

@@ -88,6 +88,7 @@ impl Lease {
     }
 
     /// Responses have arrived: rounds before the last acknowledged one no longer matter.
+    #[inline]
     pub(super) fn on_response(&mut self, state: &NodeState, replication: &Replication) {
         while let Some(next) = self.rounds.get(1)
             && is_acknowledged(state, replication, next)

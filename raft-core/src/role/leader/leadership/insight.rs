@@ -23,7 +23,7 @@ impl Leader {
         findings.extend(self.preference.explain(state, &self.replication, now).map(Finding::from));
         self.explain_commit(state, findings);
         self.explain_reads(state, now, findings);
-        for (&node, progress) in self.progress() {
+        for (&node, progress) in self.progress().iter() {
             explain_follower(state, now, findings, node, progress);
         }
         self.explain_membership(state, now, findings);
@@ -102,7 +102,7 @@ impl Leader {
             findings.push(finding.into());
         }
         let round_max = state.config().election_timeout_min;
-        for (&node, progress) in self.progress() {
+        for (&node, progress) in self.progress().iter() {
             if progress.withheld_from.is_some() {
                 // What the follower needs states it.
                 continue;

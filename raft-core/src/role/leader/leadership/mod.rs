@@ -6,7 +6,6 @@ mod reads;
 mod sleep;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::commit;
@@ -24,6 +23,7 @@ use crate::event::RoleCause;
 use crate::input::{EntriesFetched, ReadConsistency, SnapshotSent};
 use crate::membership::MembershipRequest;
 use crate::message::{AppendEntriesResponse, DeclineReason, MessageRefusal, PreVoteResponse};
+use crate::node_map::NodeMap;
 use crate::progress::Progress;
 use crate::recorded::recorded;
 use crate::role::transition::Transition;
@@ -97,7 +97,7 @@ impl Leader {
     }
 
     /// The progress of each other member.
-    pub(crate) const fn progress(&self) -> &BTreeMap<NodeId, Box<Progress>> {
+    pub(crate) const fn progress(&self) -> &NodeMap<Box<Progress>> {
         self.replication.progress()
     }
 

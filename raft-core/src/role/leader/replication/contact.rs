@@ -41,7 +41,7 @@ impl Replication {
     /// The time of a sleep does not count against the followers that had responded to the last round, unless they are away:
     /// a learner that has died meanwhile must not be promoted.
     pub(in crate::role::leader) fn wake(&mut self, state: &NodeState, away: &[NodeId]) {
-        for (node, progress) in &mut self.progress {
+        for (node, progress) in self.progress.iter_mut() {
             if progress.round_acknowledged == self.round && !away.contains(node) {
                 progress.last_contact = state.now();
                 progress.catch_up.restart_round(state.now());

@@ -22,7 +22,7 @@ impl Replication {
     ) {
         let version = state.memberships.version();
         let is_member = |peer| state.membership().contains(peer);
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             if progress.departure.is_none() && !is_member(peer) {
                 progress.departure = Some(Departure::new(version));
             }
@@ -42,7 +42,7 @@ impl Replication {
 
     /// The follower runs with a new incarnation: what the earlier one acknowledged does not count.
     pub(in crate::role::leader) fn on_new_incarnation(&mut self, state: &NodeState, peer: NodeId) {
-        if self.progress.contains_key(&peer) {
+        if self.progress.get(&peer).is_some() {
             self.begin_sessions(state, &[peer]);
             self.withhold(state);
         }
@@ -70,7 +70,7 @@ impl Replication {
         let limit = state.config().election_timeout_min.saturating_mul(DEPARTURE_TIMEOUTS);
         let next_round = self.round.next();
         let mut announces = false;
-        for progress in self.progress.values_mut() {
+        for (_, progress) in self.progress.iter_mut() {
             if let Some(departure) = &mut progress.departure {
                 announces |= departure.on_committed(commit, next_round, now, limit);
             }
@@ -83,7 +83,7 @@ impl Replication {
     /// Reports the followers that have not responded for an election timeout, each once.
     pub(in crate::role::leader) fn report_silent(&mut self, state: &mut NodeState) {
         let timeout = state.config().election_timeout_min;
-        for (&follower, progress) in &mut self.progress {
+        for (&follower, progress) in self.progress.iter_mut() {
             let is_silent = state.now().since(progress.last_contact) > timeout;
             if is_silent && !progress.is_silent {
                 progress.is_silent = true;

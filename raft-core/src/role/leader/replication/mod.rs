@@ -8,7 +8,6 @@ mod urgent;
 mod withheld;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::snapshots;
@@ -19,6 +18,7 @@ use crate::input::{EntriesFetched, SnapshotSent};
 use crate::message::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, LogSlice, MessageRefusal,
 };
+use crate::node_map::NodeMap;
 use crate::progress::{Departure, Progress, ReplicationMode};
 use crate::recorded::recorded;
 use crate::state::first_state::base_for;
@@ -28,8 +28,8 @@ use crate::types::{LogId, LogIndex, NodeId, Round};
 /// The progress of each other member, and the round that every append carries.
 #[derive(Clone, Debug)]
 pub(super) struct Replication {
-    /// In boxes, because a node of the tree has room for eleven.
-    progress: BTreeMap<NodeId, Box<Progress>>,
+    /// In boxes, because the map has spare room.
+    progress: NodeMap<Box<Progress>>,
     /// Counts heartbeats and the beginnings of replication sessions, from 1.
     round: Round,
 }
@@ -44,7 +44,7 @@ impl Replication {
         let next_index = state.log().last().index.next();
         let (now, round) = (state.now(), Round(1));
         let new_progress = || Progress::new(next_index, round, now);
-        let mut progress: BTreeMap<_, _> = state
+        let mut progress: NodeMap<_> = state
             .memberships
             .peers_of(state.id())
             .map(|peer| (peer, Box::new(new_progress())))
@@ -62,7 +62,7 @@ impl Replication {
         replication
     }
 
-    pub(super) const fn progress(&self) -> &BTreeMap<NodeId, Box<Progress>> {
+    pub(super) const fn progress(&self) -> &NodeMap<Box<Progress>> {
         &self.progress
     }
 
@@ -119,7 +119,7 @@ impl Replication {
     /// Sends every follower what its window has room for.
     pub(super) fn send_to_all(&mut self, state: &mut NodeState) {
         state.share_appended();
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             replicate_to(state, peer, progress, self.round);
         }
     }
@@ -155,7 +155,7 @@ impl Replication {
     /// A heartbeat is due: entries that the store did not return are requested again, and snapshots
     /// that failed are sent again once their pause has passed.
     pub(super) fn retry_failures(&mut self, state: &mut NodeState) {
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             let needs_snapshot = matches!(progress.mode, ReplicationMode::Snapshot(_));
             if core::mem::take(&mut progress.fetch_failed) || needs_snapshot {
                 replicate_to(state, peer, progress, self.round);
@@ -283,7 +283,7 @@ impl Replication {
 
     /// A snapshot can be sent, or there is none.
     pub(super) fn on_snapshot_taken(&mut self, state: &mut NodeState, can_be_sent: bool) {
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             if can_be_sent {
                 replicate_to(state, peer, progress, self.round);
             } else {
@@ -422,11 +422,11 @@ fn replicate_to(state: &mut NodeState, peer: NodeId, progress: &mut Progress, ro
     if snapshots::replicate_by_snapshot(state, peer, progress, round) {
         return;
     }
-    let limits = state.config().limits;
     loop {
+        let limits = &state.config().limits;
         let last = progress.last_permitted(state.log().last().index);
         let from = progress.next_index;
-        if !progress.window_has_room(&limits) || from > last {
+        if from > last || !progress.window_has_room(limits) {
             return;
         }
         let slice =

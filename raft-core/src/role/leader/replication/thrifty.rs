@@ -34,7 +34,7 @@ impl Replication {
         state: &mut NodeState,
         is_chosen: impl Fn(&NodeState, NodeId) -> bool,
     ) {
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             if is_chosen(state, peer) {
                 send_heartbeat(state, peer, progress, self.round);
                 urgent::send_heartbeat(state, peer, progress, self.round);
@@ -45,7 +45,7 @@ impl Replication {
     /// The voters without which the others are a quorum. The least promising ones are left out first.
     fn spared_voters(&self, state: &NodeState, requesters: &[NodeId]) -> Vec<NodeId> {
         let membership = state.membership();
-        let others = self.progress.keys().copied();
+        let others = self.progress.iter().map(|(&peer, _)| peer);
         let mut voters: Vec<_> = others
             .filter(|&peer| membership.is_voter(peer) && !requesters.contains(&peer))
             .collect();

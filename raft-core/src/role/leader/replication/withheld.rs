@@ -27,7 +27,7 @@ impl Replication {
     /// changed, or this leadership or a replication session begins.
     pub(super) fn withhold(&mut self, state: &NodeState) {
         let joint = self.joint_that_few_hold(state);
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             let leaves = !state.membership().voters.contains(&peer);
             let votes = state.membership().is_voter(peer);
             let withheld_by_joint = joint.filter(|_| leaves && votes);
@@ -55,7 +55,7 @@ impl Replication {
     /// Sends a heartbeat to the followers from which entries are withheld: they got no append when the
     /// others did.
     pub(in crate::role::leader) fn send_heartbeats_to_withheld(&mut self, state: &mut NodeState) {
-        for (&peer, progress) in &mut self.progress {
+        for (&peer, progress) in self.progress.iter_mut() {
             if progress.withheld_from.is_some() {
                 send_heartbeat(state, peer, progress, self.round);
             }
