@@ -2,7 +2,6 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::ops::Range;
 
 use crate::entries::{Entries, count_within};
 use crate::entry::Entry;
@@ -181,6 +180,7 @@ impl Tail {
 
     /// The entries from `from` to `last` within both limits; at least one if any is held. They are
     /// shared if they were appended together, and copied otherwise; their commands are always shared.
+    #[inline]
     pub(super) fn slice(
         &self,
         from: LogIndex,
@@ -189,32 +189,35 @@ impl Tail {
         bytes_max: u64,
     ) -> Entries {
         assert!(from >= self.first, "only entries in the tail are requested");
-        let next = last.next().min(self.next);
-        if from >= next {
-            return Entries::new();
-        }
-        let at = self.run_with(from);
-        // Nearly always the caller wants exactly what was appended together.
-        if let Some(run) = self.runs.get(at)
-            && (run.first, run.next()) == (from, next)
+        // Nearly always the caller wants exactly the newest run, or at a follower the one before it.
+        let likely = match self.runs.back() {
+            Some(newest) if newest.first > from => self.runs.get(self.runs.len().saturating_sub(2)),
+            newest => newest,
+        };
+        if let Some(run) = likely
+            && (run.first, run.next()) == (from, last.next())
             && run.bytes <= bytes_max
             && run.entries.len() <= entries_max
         {
             return run.entries.clone();
         }
-        self.slice_from_run(at, from..next, entries_max, bytes_max)
+        self.search_slice(from, last, entries_max, bytes_max)
     }
 
-    /// As [`Self::slice`], for indexes that are held. `at` is the position of the run with the first of them.
+    /// As [`Self::slice`], for any entries.
     #[inline(never)]
-    fn slice_from_run(
+    fn search_slice(
         &self,
-        at: usize,
-        indexes: Range<LogIndex>,
+        from: LogIndex,
+        last: LogIndex,
         entries_max: usize,
         bytes_max: u64,
     ) -> Entries {
-        let Range { start: from, end: next } = indexes;
+        let next = last.next().min(self.next);
+        if from >= next {
+            return Entries::new();
+        }
+        let at = self.run_with(from);
         match self.runs.get(at) {
             Some(run) if next <= run.next() => {
                 let (start, end) = (offset(run.first, from), offset(run.first, next));

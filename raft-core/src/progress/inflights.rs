@@ -22,6 +22,7 @@ impl Inflights {
     }
 
     /// Every append up to this index is acknowledged.
+    #[inline]
     pub(crate) fn free_to(&mut self, match_index: LogIndex) {
         while let Some(&(last, bytes)) = self.appends.front()
             && last <= match_index

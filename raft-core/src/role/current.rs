@@ -194,6 +194,7 @@ impl Role {
 
     /// Makes a candidate or pre-candidate a follower of this leader of the current term. Returns
     /// the follower; `None` if this node leads the term itself.
+    #[inline]
     pub(crate) fn follow_leader(
         &mut self,
         state: &mut NodeState,

@@ -98,31 +98,32 @@ impl ApplyQueue {
         self.dispatched
     }
 
-    /// The next batch for the state machine, or the request for entries that are no longer in
-    /// memory. `ready` is the last entry that is committed and durable here. `None` if there is
-    /// nothing to do now, or if batches of `bytes_max` are outstanding.
-    #[inline]
-    pub(super) fn next_effect(
+    /// Emits the next batches for the state machine, or the request for entries that are no longer in
+    /// memory, until batches of `bytes_max` are outstanding. `ready` is the last entry that is committed
+    /// and durable here.
+    pub(super) fn dispatch_to(
         &mut self,
         log: &Log,
         ready: LogIndex,
         bytes_max: u64,
         fetches: &mut Fetches,
-    ) -> Option<Effect> {
-        let waits = self.failed.is_some() || self.pending_fetch.is_some() || self.fetch_failed;
-        if waits || self.dispatched >= ready || self.outstanding_bytes >= bytes_max {
-            return None;
+        effects: &mut Effects,
+    ) {
+        if self.failed.is_some() || self.pending_fetch.is_some() || self.fetch_failed {
+            return;
         }
-        let from = self.dispatched.next();
-        let remaining_bytes = bytes_max - self.outstanding_bytes;
-        match log.slice(from, ready, usize::MAX, remaining_bytes) {
-            Some(entries) => self.dispatch(entries),
-            None => {
+        while self.dispatched < ready && self.outstanding_bytes < bytes_max {
+            let from = self.dispatched.next();
+            let remaining_bytes = bytes_max - self.outstanding_bytes;
+            let Some(entries) = log.slice(from, ready, usize::MAX, remaining_bytes) else {
                 let last = ready.min(log.tail_first().previous());
                 let request = fetches.request(from, last, remaining_bytes);
                 self.pending_fetch = Some(request.id);
-                Some(Effect::FetchEntries(request))
-            }
+                effects.push(Effect::FetchEntries(request));
+                return;
+            };
+            let Some(batch) = self.dispatch(entries) else { return };
+            effects.push_with(|| Effect::Apply(batch));
         }
     }
 
@@ -133,7 +134,7 @@ impl ApplyQueue {
         log: &Log,
         ready: LogIndex,
         fetched: &EntriesFetched,
-    ) -> Option<Effect> {
+    ) -> Option<CommittedEntries> {
         if self.pending_fetch != Some(fetched.id) {
             return None;
         }
@@ -161,14 +162,15 @@ impl ApplyQueue {
         self.fetch_failed = false;
     }
 
-    fn dispatch(&mut self, entries: Entries) -> Option<Effect> {
+    #[inline]
+    fn dispatch(&mut self, entries: Entries) -> Option<CommittedEntries> {
         let last = entries.last().map(Entry::index)?;
         let bytes = entries.iter().map(Entry::weight_bytes).sum();
         let requests = self.requests_for(&entries);
         self.dispatched = last;
         self.outstanding.push_back((last, bytes));
         self.outstanding_bytes += bytes;
-        Some(Effect::Apply(CommittedEntries::new(entries, requests)))
+        Some(CommittedEntries::new(entries, requests))
     }
 
     /// The state machine has applied every entry up to `index`, which is above the last one.

@@ -33,6 +33,12 @@ impl Effects {
         self.list.push(effect);
     }
 
+    /// Makes the effect once the list has room for it, which spares a copy: effects are large.
+    #[inline]
+    pub(super) fn push_with(&mut self, make: impl FnOnce() -> Effect) {
+        self.list.extend(core::iter::once_with(make));
+    }
+
     pub(crate) fn event(&mut self, event: Event) {
         self.push(Effect::Event(event));
     }

@@ -139,8 +139,9 @@ impl NodeState {
     /// memory that can be read back from the store.
     ///
     /// Most steps need few of these parts, so each part begins with a cheap condition that is inlined here.
+    #[inline]
     pub(crate) fn finish_step(&mut self, effects: &mut Vec<Effect>) {
-        self.settings.report_contradictions(self.memberships.current(), &mut self.effects);
+        self.settings.report_contradictions(&self.memberships, &mut self.effects);
         let emitted = self.persists.is_due(&self.term, &self.log).then(|| self.emit_persist());
         self.outbox.assign(emitted, &self.persists);
         self.outbox.release(self.term(), self.persists.durable(), self.effects.list());
@@ -157,8 +158,8 @@ impl NodeState {
     fn emit_persist(&mut self) -> PersistId {
         let id = self.persists.next();
         self.snapshots.on_persist_emitted(id);
-        let persist = self.persists.emit(&mut self.term, &mut self.log, self.now);
-        self.effects.push(Effect::Persist(persist));
+        let Self { persists, term, log, now, .. } = self;
+        self.effects.push_with(|| Effect::Persist(persists.emit(term, log, *now)));
         id
     }
 
@@ -173,23 +174,28 @@ impl NodeState {
 
     /// Restores the state machine once the reset of the log is durable: before that a crash could
     /// leave a state machine that is ahead of its log.
+    #[inline]
     fn restore_after_reset(&mut self) {
         let Some(last) = self.snapshots.take_durable_reset(self.persists.durable()) else { return };
         self.effects.respond_all(self.apply.on_restore(last.index), self.unknown());
         self.effects.push(Effect::RestoreSnapshot(last));
     }
 
+    #[inline]
     fn dispatch_committed(&mut self) {
         if self.snapshots.is_resetting() {
             return;
         }
         let ready = self.ready_to_apply();
-        let bytes_max = self.config().limits.apply_bytes_max;
-        while self.apply.dispatched() < ready
-            && let Some(effect) =
-                self.apply.next_effect(&self.log, ready, bytes_max, &mut self.fetches)
-        {
-            self.effects.push(effect);
+        if self.apply.dispatched() < ready {
+            let bytes_max = self.config().limits.apply_bytes_max;
+            self.apply.dispatch_to(
+                &self.log,
+                ready,
+                bytes_max,
+                &mut self.fetches,
+                &mut self.effects,
+            );
         }
     }
 
@@ -321,6 +327,7 @@ impl NodeState {
     }
 
     /// Appends the next entries without a copy.
+    #[inline]
     pub(crate) fn append_all(&mut self, entries: Entries) {
         for entry in &entries {
             self.on_appended(entry);
@@ -405,6 +412,7 @@ impl NodeState {
 impl NodeState {
     /// Every persist up to this number is durable. Returns whether the node's term and vote were
     /// not durable before and are now.
+    #[inline]
     pub(crate) fn on_persisted(&mut self, id: PersistId) -> bool {
         let durable_before = self.persists.hard_state_is_durable(&self.term);
         self.persists.on_durable(id, self.now);
@@ -428,11 +436,13 @@ impl NodeState {
     /// The store reported the result of a fetch. Returns the followers that waited for it.
     pub(crate) fn on_entries_fetched(&mut self, fetched: &EntriesFetched) -> Vec<NodeId> {
         let ready = self.ready_to_apply();
-        self.effects.list().extend(self.apply.on_entries_fetched(&self.log, ready, fetched));
+        let batch = self.apply.on_entries_fetched(&self.log, ready, fetched);
+        self.effects.list().extend(batch.map(Effect::Apply));
         self.fetches.complete(fetched.id)
     }
 
     /// The state machine has applied every entry up to `index`.
+    #[inline]
     pub(crate) fn on_applied(&mut self, index: LogIndex) {
         assert!(
             index <= self.log.last().index,
@@ -476,18 +486,21 @@ impl NodeState {
 /// Messages.
 impl NodeState {
     /// Sends a message that depends on no persisted state.
+    #[inline]
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
         let message = self.message(to, body);
         self.effects.push(Effect::Send(message));
     }
 
     /// Sends a message once the state that it depends on is durable.
+    #[inline]
     pub(crate) fn send_when_durable(&mut self, to: NodeId, body: Body, depends_on: DependsOn) {
         let message = self.message(to, body);
         self.outbox.hold(message, depends_on);
     }
 
     /// A message of this node in its current term.
+    #[inline]
     pub(crate) fn message(&self, to: NodeId, body: Body) -> Message {
         let identity = &self.config().identity;
         Message {

@@ -4,7 +4,6 @@ use super::effects::Effects;
 use super::memberships::Memberships;
 use crate::config::Config;
 use crate::event::Event;
-use crate::membership::Membership;
 use crate::recorded::recorded;
 use crate::types::LogIndex;
 
@@ -86,9 +85,13 @@ impl SettingsInForce {
 
     /// Reports the rules that the settings of the cluster break together with the node's own.
     #[inline]
-    pub(super) fn report_contradictions(&mut self, in_force: &Membership, effects: &mut Effects) {
+    pub(super) fn report_contradictions(
+        &mut self,
+        memberships: &Memberships,
+        effects: &mut Effects,
+    ) {
         let Some(version) = self.unreported.take() else { return };
-        for rule in self.config.contradictions(&in_force.settings) {
+        for rule in self.config.contradictions(&memberships.current().settings) {
             effects.event(Event::SettingsContradicted { version, rule });
         }
     }

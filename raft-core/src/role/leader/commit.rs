@@ -7,6 +7,7 @@ use crate::types::LogIndex;
 /// The highest index that a quorum holds durably, if it is above the commit index and its entry is
 /// of this term: entries of older terms are committed only along with one of this term (Raft
 /// §5.4.2, figure 8).
+#[inline]
 pub(super) fn next_commit_index(state: &NodeState, replication: &Replication) -> Option<LogIndex> {
     if state.commit_index() == state.log().last().index {
         return None;

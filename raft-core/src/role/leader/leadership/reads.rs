@@ -9,6 +9,7 @@ use crate::state::NodeState;
 impl Leader {
     /// Completes the reads that a quorum has confirmed, and begins the round that confirms the next
     /// ones.
+    #[inline]
     pub(super) fn confirm_reads(&mut self, state: &mut NodeState) {
         loop {
             if self.reads.may_begin_round() {
@@ -36,6 +37,7 @@ impl Leader {
         self.replication.begin_round(state);
     }
 
+    #[inline(never)]
     fn begin_read_round(&mut self, state: &mut NodeState) {
         // Watches at a spared follower would wait for the next heartbeat.
         let is_announced = self.announced_commit == state.commit_index();
@@ -52,6 +54,7 @@ impl Leader {
     }
 
     /// Completes reads that are confirmed.
+    #[inline(never)]
     fn complete(&self, state: &mut NodeState, confirmation: Confirmation) {
         let Confirmation { read_index, readers, began_at, .. } = confirmation;
         state.freshness.on_confirmed(read_index, began_at, state.apply.applied());

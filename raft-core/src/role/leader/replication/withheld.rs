@@ -63,10 +63,15 @@ impl Replication {
     }
 
     /// More copies of the log are durable. Sends the entries that were withheld and are no longer.
+    #[inline]
     pub(in crate::role::leader) fn release_withheld(&mut self, state: &mut NodeState) {
-        if self.progress.values().all(|progress| progress.withheld_from.is_none()) {
-            return;
+        if self.progress.values().any(|progress| progress.withheld_from.is_some()) {
+            self.withhold_anew_and_send(state);
         }
+    }
+
+    #[cold]
+    fn withhold_anew_and_send(&mut self, state: &mut NodeState) {
         let followers = self.progress.iter();
         let withheld = followers.filter(|(_, progress)| progress.withheld_from.is_some());
         let withheld: Vec<NodeId> = withheld.map(|(&peer, _)| peer).collect();
