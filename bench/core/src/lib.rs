@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use raft_core::{
-    ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex, Membership, Node,
-    NodeId, Proposal, Recovered, RequestId, RoleKind, Settings, Timestamp,
+    ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex, Membership,
+    Message, Node, NodeId, Proposal, Recovered, RequestId, RoleKind, Settings, Timestamp,
 };
 
 /// The size of the cluster.
@@ -18,8 +18,10 @@ const COMMAND_BYTES: usize = 256;
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
-    inputs: VecDeque<(usize, Input)>,
+    messages: VecDeque<Message>,
     effects: Vec<Effect>,
+    /// The effects of earlier steps, while further steps add to `effects`.
+    executing: Vec<Effect>,
     applied: Vec<LogIndex>,
     now: Timestamp,
     command: Bytes,
@@ -47,15 +49,15 @@ impl Cluster {
             .collect();
         let mut cluster = Self {
             nodes,
-            inputs: VecDeque::new(),
+            messages: VecDeque::new(),
             effects: Vec::new(),
+            executing: Vec::new(),
             applied: vec![LogIndex::ZERO; NODES],
             now: Timestamp(0),
             command: Bytes::from(vec![7; COMMAND_BYTES]),
             proposed: 0,
         };
-        cluster.inputs.push_back((0, Input::Campaign));
-        cluster.settle();
+        cluster.settle(Input::Campaign);
         assert_eq!(cluster.nodes[0].role(), RoleKind::Leader);
         cluster
     }
@@ -66,28 +68,38 @@ impl Cluster {
         self.proposed = ids.end;
         let proposals = ids.map(|id| Proposal { id: RequestId(id), command: self.command.clone() });
         let last = self.applied[0] + batch;
-        self.inputs.push_back((0, Input::Propose(proposals.collect())));
-        self.settle();
+        self.settle(Input::Propose(proposals.collect()));
         assert_eq!(self.applied[0], last);
     }
 
-    /// Executes effects until there are none.
-    fn settle(&mut self) {
-        while let Some((at, input)) = self.inputs.pop_front() {
-            self.nodes[at].step(self.now, input, &mut self.effects);
-            for effect in self.effects.drain(..) {
+    /// Passes an input to the first node, and delivers messages until there are none.
+    fn settle(&mut self, input: Input) {
+        self.nodes[0].step(self.now, input, &mut self.effects);
+        self.execute_effects(0);
+        while let Some(message) = self.messages.pop_front() {
+            let to = usize::try_from(message.to.get()).unwrap() - 1;
+            self.nodes[to].step(self.now, Input::Message(message), &mut self.effects);
+            self.execute_effects(to);
+        }
+    }
+
+    /// As in the benchmark of raft-rs, messages wait in a queue, and persists and applies are reported at once.
+    fn execute_effects(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        while !self.effects.is_empty() {
+            std::mem::swap(&mut self.effects, &mut self.executing);
+            for effect in self.executing.drain(..) {
                 match effect {
                     Effect::Persist(persist) => {
-                        self.inputs.push_back((at, Input::Persisted(persist.id)));
+                        node.step(self.now, Input::Persisted(persist.id), &mut self.effects);
                     }
                     Effect::Send(message) | Effect::SendUrgent(message) => {
-                        let to = usize::try_from(message.to.get()).unwrap() - 1;
-                        self.inputs.push_back((to, Input::Message(message)));
+                        self.messages.push_back(message);
                     }
                     Effect::Apply(batch) => {
                         let last = batch.entries().last().unwrap().index();
                         self.applied[at] = last;
-                        self.inputs.push_back((at, Input::Applied(last)));
+                        node.step(self.now, Input::Applied(last), &mut self.effects);
                     }
                     Effect::FetchEntries(fetch) => panic!("nothing is evicted: {fetch:?}"),
                     Effect::Respond(response) => panic!("nothing is refused: {response:?}"),

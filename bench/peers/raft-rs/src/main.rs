@@ -34,6 +34,9 @@ struct Args {
     /// Turns; each measures both
     #[arg(long, default_value_t = 5)]
     turns: usize,
+    /// Let raft-rs announce a commit only with its next message, as raft-core does by default
+    #[arg(long)]
+    skip_bcast_commit: bool,
     /// File for the figures, as JSON
     #[arg(long)]
     json: PathBuf,
@@ -47,7 +50,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new() -> anyhow::Result<Self> {
+    fn new(skip_bcast_commit: bool) -> anyhow::Result<Self> {
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let members: Vec<u64> = (1..=NODES).collect();
         let start = |&id: &u64| {
@@ -57,6 +60,7 @@ impl Cluster {
                 heartbeat_tick: 3,
                 max_size_per_msg: 1 << 20,
                 max_inflight_msgs: 256,
+                skip_bcast_commit,
                 ..Config::default()
             };
             let storage = MemStorage::new_with_conf_state((members.clone(), vec![]));
@@ -162,7 +166,9 @@ fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let turns = alternate(args.turns, &mut [Some(&args.core_bench), None], |ours| match ours {
         Some(program) => measure_ours(program),
-        None => BATCHES.iter().map(|&batch| Cluster::new()?.run(batch)).collect(),
+        None => {
+            BATCHES.iter().map(|&batch| Cluster::new(args.skip_bcast_commit)?.run(batch)).collect()
+        }
     })?;
     let mut report = Report::default();
     report.table(format!("Committed entries a second, medians of {} turns", args.turns));
