@@ -41,7 +41,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
-.PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
+.PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures
 
 help:
 	@printf 'usage: make TARGET\n\n'
@@ -95,7 +95,7 @@ demo: debug-build ## Start three nodes, kill the leader, show that no write is l
 test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word those with a word in their name
 	@scripts/test.sh "$(TARGET_DIR)" "$(CRATE)" "$(TEST)"
 
-check: fmt tidy lint clippy docs no-std features outside deny ## Check format, lints, documentation, features and licences
+check: fmt tidy lint clippy docs no-std features outside deny instructions ## Check format, lints, documentation, features, licences and the cost of a commit
 
 book: scenario-docs ## Build the manual as a searchable book, in book/ of the target directory
 	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && scripts/book.py "$$@"' \
@@ -118,6 +118,9 @@ tidy: ## Check the rules of the repository: links, layout, terms, manifests; tak
 
 lint: ## Check scripts with shellcheck, ruff, mypy and go vet
 	@scripts/lint.sh "$(TARGET_DIR)"
+
+instructions: ## Count the instructions of raft-core for one commit, and compare them with a bound; needs valgrind
+	@scripts/instructions.sh "$(TARGET_DIR)"
 
 outside: prerequisites
 	@scripts/outside.sh "$(TARGET_DIR)"

@@ -106,6 +106,31 @@ fn etcd_suites_leave_out_what_is_listed_and_notice_a_renamed_test() {
     assert!(!with_list_of_tests(&format!("check_list list {renamed}")).status.success());
 }
 
+#[test]
+fn instructions_pass_only_with_a_count_within_the_bound() {
+    let passes = |instructions: &str| {
+        let valgrind = format!(r#"echo "summary: $(({instructions}))" >"${{3#*=}}""#);
+        let cargo = r#"mkdir "$MACHINE/instructions""#;
+        let machine = Machine::with(&[("valgrind", &valgrind), ("cargo", cargo), ("rustc", "")]);
+        machine.run(r#"scripts/instructions.sh "$MACHINE""#).status.success()
+    };
+    // `$5` is the number of commits.
+    assert!(passes("900000000 + 1000 * $5"));
+    assert!(!passes("1000000 * $5"));
+    assert!(!passes("0"));
+}
+
+/// With another compiler, CI would check only the loose bounds.
+#[test]
+fn bounds_of_instructions_are_for_the_compiler_of_ci() {
+    let version = |file: &str, before: &str| {
+        let text = fs::read_to_string(root().join(file)).unwrap();
+        text.split_once(before).unwrap().1.split([',', '-']).next().unwrap().to_owned()
+    };
+    let of_ci = version(".github/workflows/ci.yml", "image: rust:");
+    assert_eq!(version("scripts/instructions.sh", "reference=\"rustc "), of_ci);
+}
+
 fn with_list_of_tests(command: &str) -> Output {
     Machine::with(&[]).run(&format!(
         r#"set -euo pipefail; source scripts/etcd/suites_list.sh; cd "$MACHINE"; mkdir e2e
