@@ -27,6 +27,7 @@ mod freshness;
 mod incarnations;
 pub(crate) mod insight;
 mod memberships;
+mod messages;
 mod node_state;
 mod observations;
 mod outbox;

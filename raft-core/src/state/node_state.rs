@@ -15,7 +15,7 @@ use super::freshness::Freshness;
 use super::incarnations::Incarnations;
 use super::memberships::Memberships;
 use super::observations::Observations;
-use super::outbox::{DependsOn, Outbox};
+use super::outbox::Outbox;
 use super::persists::Persists;
 use super::random::{ElectionTiming, RandomChoices};
 use super::restore::Restore;
@@ -35,7 +35,6 @@ use crate::event::Event;
 use crate::input::{ApplyFailure, EntriesFetched};
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::message::{Body, Message, Rpc};
 use crate::ports::{BrokenMark, LogReset, Recovered};
 use crate::recorded::recorded;
 use crate::recovery::{self, RecoveryError};
@@ -479,38 +478,6 @@ impl NodeState {
                 self.persists.mark_broken(BrokenMark { index, reason: reason.clone() });
                 Some(HaltReason::ApplyFailed { index, reason })
             }
-        }
-    }
-}
-
-/// Messages.
-impl NodeState {
-    /// Sends a message that depends on no persisted state.
-    #[inline]
-    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
-        let message = self.message(to, body);
-        self.effects.push(Effect::Send(message));
-    }
-
-    /// Sends a message once the state that it depends on is durable.
-    #[inline]
-    pub(crate) fn send_when_durable(&mut self, to: NodeId, body: Body, depends_on: DependsOn) {
-        let message = self.message(to, body);
-        self.outbox.hold(message, depends_on);
-    }
-
-    /// A message of this node in its current term.
-    #[inline]
-    pub(crate) fn message(&self, to: NodeId, body: Body) -> Message {
-        let identity = &self.config().identity;
-        Message {
-            cluster: identity.cluster,
-            group: identity.group,
-            from: identity.node,
-            from_incarnation: identity.incarnation,
-            to,
-            to_incarnation: self.incarnations.current(to),
-            rpc: Rpc::of_this_node(self.term(), body),
         }
     }
 }
