@@ -49,6 +49,8 @@ pub mod etcd_types;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
+#[cfg(test)]
+mod large_values;
 mod machine;
 mod maintenance;
 mod options;

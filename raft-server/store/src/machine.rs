@@ -23,6 +23,7 @@ use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output;
 use crate::etcd_types::{Error, store};
 use crate::format::layout::State;
+use crate::format::value::APART_BYTES_MIN;
 use crate::format::version4::Version4;
 use crate::format::version5::Version5;
 use crate::maintenance::counter::CHANGES_PER_TALLY;
@@ -36,13 +37,7 @@ use crate::storage::{Database, Rank, SharedDatabase, StoreDirectory, identity};
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::machine";
 
-/// Written bytes after which a flush to table files is requested. The log retains the commands since
-/// the last one. More bytes mean fewer writes of keys that change often, and a longer recovery.
-///
-/// It is reached before a write buffer of the default size is full. Otherwise RocksDB flushes by itself first, and the
-/// requested flush adds a small file.
-const FLUSH_BYTES: usize = 56 << 20;
-/// The same for commands.
+/// Commands after which a flush to table files is requested, however few bytes they have written.
 const FLUSH_COMMANDS: u64 = 150_000;
 
 /// The key-value store of one node.
@@ -53,7 +48,7 @@ const FLUSH_COMMANDS: u64 = 150_000;
 /// rest of its log again.
 ///
 /// [`StateMachine::durable_applied`] rises when a background thread has written the batches to table
-/// files, after every 56 MiB or 150,000 commands, and at each capture, restore, compaction and start.
+/// files, after at most 56 MiB or 150,000 commands, and at each capture, restore, compaction and start.
 ///
 /// A captured state is a checkpoint of the database: it shares the table files of the database, and
 /// takes up space of its own once the database has replaced them. A restore builds a second
@@ -117,6 +112,14 @@ impl KvStateMachine {
             files_format,
             failed: None,
         })
+    }
+
+    /// Treats its options as limits: caches and write buffers grow and shrink with the data, and an idle store frees
+    /// its write buffers.
+    #[must_use]
+    pub fn sized_by_data(self) -> Self {
+        self.store.database.fit_memory();
+        self
     }
 
     /// Neither sends nor requests snapshots as files, whose bytes differ from run to run: for simulations.
@@ -204,8 +207,20 @@ impl KvStateMachine {
 
     pub(crate) fn upgrade(&mut self) -> Result<(), StorageFailure> {
         if !self.store.staged.indexes_changes() {
-            self.directory.upgrade(&self.identity).map_err(|error| self.record_failure(&error))?;
+            self.directory
+                .upgrade(&self.identity, identity::UPGRADED_FORMAT)
+                .map_err(|error| self.record_failure(&error))?;
             self.store.upgrade();
+        }
+        Ok(())
+    }
+
+    /// Begins the format that keeps large values apart, if that is permitted.
+    fn keep_values_apart(&mut self) -> Result<(), StorageFailure> {
+        if self.shared.permits_values_apart() && self.store.database.can_add_values() {
+            let upgraded = self.directory.upgrade(&self.identity, identity::FORMAT);
+            upgraded.map_err(|error| self.record_failure(&error))?;
+            self.store.database.add_values().map_err(|error| self.record_failure(&error))?;
         }
         Ok(())
     }
@@ -266,13 +281,14 @@ impl KvStateMachine {
         self.store.write()?;
         let State { applied, compact_revision, .. } = self.store.state;
         let commands = applied.index.get() - self.flush_requested.get();
+        let flush_bytes = self.store.database.memory().flush_bytes();
         let unreported = &mut self.store.unreported;
         *self.shared.operations() += std::mem::take(&mut unreported.operations);
         if unreported.changes >= CHANGES_PER_TALLY {
             unreported.changes = 0;
             self.maintenance.count();
         }
-        if unreported.bytes >= FLUSH_BYTES || commands >= FLUSH_COMMANDS {
+        if unreported.bytes >= flush_bytes || commands >= FLUSH_COMMANDS {
             unreported.bytes = 0;
             self.flush_requested = applied.index;
             self.maintenance.flush();
@@ -348,8 +364,16 @@ impl KvStateMachine {
         origin: Origin,
     ) -> Result<(Store, Maintenance), RestoreError> {
         let directory = self.directory.new_database()?;
-        let (database, state) =
-            snapshot::restore(source, (&self.identity, origin), applied, directory, &self.options)?;
+        let keeps_values_apart =
+            self.shared.permits_values_apart() || self.store.database.value_numbers().is_enabled();
+        let (database, state) = snapshot::restore(
+            source,
+            (&self.identity, origin),
+            applied,
+            directory,
+            &self.options,
+            keeps_values_apart,
+        )?;
         let mut store = Store::of(database, state)?;
         if matches!(origin, Origin::AnyCluster { .. }) {
             store.forget_differing()?;
@@ -362,8 +386,13 @@ impl KvStateMachine {
     /// Replaces the current store. The replaced database is closed and removed when the last read of
     /// it ends.
     fn switch_to(&mut self, store: Store, maintenance: Maintenance) -> Result<(), OpenError> {
-        if store.database.is_upgraded() {
-            self.directory.upgrade(&self.identity)?;
+        if store.database.value_numbers().is_enabled() {
+            self.directory.upgrade(&self.identity, identity::FORMAT)?;
+        } else if store.database.is_upgraded() {
+            self.directory.upgrade(&self.identity, identity::UPGRADED_FORMAT)?;
+        }
+        if self.store.database.memory().follows_data() {
+            store.database.fit_memory();
         }
         self.directory.switch_to(store.database.directory())?;
         self.digests.stop();
@@ -417,6 +446,9 @@ impl StateMachine for KvStateMachine {
         let last = self.store.state.applied;
         assert!(id.index > last.index, "{id} comes after {last}, which is applied");
         self.check_usable()?;
+        if command.len() >= APART_BYTES_MIN {
+            self.keep_values_apart()?;
+        }
         let output = self.apply_bytes(id, command)?;
         self.store.state.applied = id;
         Ok(output)

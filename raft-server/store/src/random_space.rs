@@ -20,6 +20,7 @@ use crate::etcd_types::store::Lease;
 use crate::etcd_types::store::command::Op;
 use crate::format::sample::SAMPLES;
 use crate::format::total::COMPLETE_KEY;
+use crate::format::value::Value;
 use crate::read::reader::view;
 use crate::storage::Hold;
 use crate::test_store::TestStore;
@@ -36,7 +37,7 @@ const MARK: &str = "mark";
 #[test]
 fn store_is_within_twice_what_it_must_keep_after_a_quiet_period() {
     let number = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().unwrap());
-    let count = number("KV_SEEDS").unwrap_or(10);
+    let count = number("KV_SEEDS").unwrap_or(20);
     let seeds = number("KV_SEED").map_or(0..count, |it| it..it + 1);
     let failed = lowest_failure(&seeds, |seed| std::panic::catch_unwind(|| run(seed)).is_ok());
     assert_eq!(failed, None, "repeat it with KV_SEED");
@@ -45,6 +46,9 @@ fn store_is_within_twice_what_it_must_keep_after_a_quiet_period() {
 fn run(seed: u64) {
     let (mut rng, mut store) = (Rng::with_seed(seed), TestStore::new());
     store.run_etcd(Op::Begin(Empty {}));
+    if (seed / 10) % 2 == 1 {
+        store.reader().permit_values_apart();
+    }
     let retained = rng.u64(1..30);
     let mut run = Run { rng, store, retained, readers: VecDeque::new(), leases: 0, prefixes: 0 };
     let (main, mut bytes) = (WORK[usize::try_from(seed).unwrap() % WORK.len()], 0);
@@ -153,7 +157,10 @@ impl Run {
             let (held, _hold) = self.readers.pop_front().unwrap();
             let mark = view(&database, None, held).get_on_disk(MARK.as_bytes(), Some(held));
             let before = held.previous().to_string();
-            assert_eq!(mark.unwrap().unwrap().version().unwrap().value, before.as_bytes());
+            assert_eq!(
+                mark.unwrap().unwrap().version().unwrap().value,
+                Value::Inline(before.as_bytes())
+            );
         }
     }
 

@@ -303,7 +303,7 @@ impl Filled {
         // No number of new files makes RocksDB merge them: that is the cost of writes.
         let options =
             [("target_file_size_base", "500000"), ("level0_file_num_compaction_trigger", "20")];
-        database.db().set_options_cf(database.family(Family::Versions), &options).unwrap();
+        database.db().set_options_cf(&database.family(Family::Versions), &options).unwrap();
         Self { store: Store::of(database, state).unwrap(), dir }
     }
 

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::etcd_types::store;
 use crate::format::layout;
 use crate::format::layout::{STATE_KEY, State, Version};
+use crate::format::value::Value;
 use crate::machine::KvStateMachine;
 use crate::options::KvOptions;
 use crate::read::reader::KvReader;
@@ -175,9 +176,9 @@ impl TestDatabase {
         let mut batch = WriteBatch::default();
         let at = Revision(revision);
         let mut record = Vec::new();
-        Version { created: at, modified: at, version: 1, lease: None, value: b"v" }
+        Version { created: at, modified: at, version: 1, lease: None, value: Value::Inline(b"v") }
             .encode(&mut record);
-        let versions = self.database().family(Family::Versions);
+        let versions = &self.database().family(Family::Versions);
         batch.put_cf_with_ts(versions, key, layout::timestamp(at), &record);
         self.write_state(batch, revision, 0);
     }

@@ -48,6 +48,9 @@ fn crash_leaves_the_state_of_an_earlier_batch() {
     let mut written = vec![(0, hash_of(store.machine()))];
     let mut applied_seen = Vec::new();
     for batch in 0..BATCHES {
+        if batch == BATCHES / 3 {
+            store.machine().reader().permit_values_apart();
+        }
         for number in 0..rng.u64(1..5) {
             let value = format!("{batch}.{number}").repeat(rng.usize(1..600));
             store.apply(&Command::without_session(put(&format!("{}", rng.u32(..8)), &value)));

@@ -145,6 +145,9 @@ fn with_sessions(sessions_max: usize) -> Store {
         store.run(Op::ChangeSessionLimits(vec![SessionLimitChange { limit, value }]));
     }
     store.fill_sessions(unused + SESSIONS_LEFT);
+    if sessions_max == FEW_SESSIONS {
+        store.machine().reader().permit_values_apart();
+    }
     store
 }
 

@@ -26,7 +26,7 @@ const JSON_DEPTH_MAX: usize = 100;
 const JSON_VALUES_MAX: usize = 100_000;
 /// The time from the first byte of a message, or from its wait for space, to its last byte.
 const MESSAGE_TIME_MAX: Duration = Duration::from_secs(60);
-/// The buffer of a message is at most so many times as long as what has arrived of it.
+/// Unless a message has reserved its space, its buffer is at most so many times as long as what has arrived of it.
 const GROWTH_MAX: usize = 2;
 
 /// The messages of a request. The fuzz targets have another body.
@@ -212,7 +212,8 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
         }
         let (whole, arrived) = (PREFIX_BYTES + length, self.message.len() + self.chunk.len());
         if self.message.capacity() < whole.min(arrived) {
-            self.message.reserve(whole.min(GROWTH_MAX * arrived) - self.message.len());
+            let bytes = if self.space.is_ample() { whole } else { whole.min(GROWTH_MAX * arrived) };
+            self.message.reserve(bytes - self.message.len());
         }
         self.append(whole - self.message.len());
         if self.message.len() < whole {

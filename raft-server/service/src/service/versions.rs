@@ -71,6 +71,17 @@ impl Versions {
         self.is_agreed(Version5::VERSION)
     }
 
+    /// Lets the store keep large values apart once no member can return to a release that would not open it.
+    pub(super) async fn permit_store_format(self: Arc<Self>) {
+        let mut history = self.replica.node.history();
+        while !self.is_version5_agreed() {
+            if history.changed().await.is_err() {
+                return;
+            }
+        }
+        self.replica.reader.permit_values_apart();
+    }
+
     fn is_version4_agreed(&self) -> bool {
         self.is_agreed(Version4::VERSION)
     }

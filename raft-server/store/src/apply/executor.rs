@@ -9,12 +9,12 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{KeyRange, Revision, Rules};
 
 use super::store::Store;
-use crate::error::OperationError;
+use crate::error::{OperationError, ReadError};
 use crate::etcd_types::LeaseId;
 use crate::format::layout::Version;
 use crate::read::budget::Budget;
 use crate::read::view::View;
-use crate::storage::{Before, NewVersion, OperationCounts};
+use crate::storage::{Before, Change, NewVersion, OperationCounts, Values};
 
 /// The operations of one command. Their changes have one revision.
 pub(super) struct Executor<'a> {
@@ -28,7 +28,7 @@ pub(super) struct Executor<'a> {
 }
 
 /// Makes a version that was superseded part of an output; `None` if the command does not request it.
-pub(super) type Returns<T> = Option<fn(&Version<'_>, Bytes) -> T>;
+pub(super) type Returns<T> = Option<fn(&Version<'_>, Bytes, Values<'_>) -> Result<T, ReadError>>;
 
 /// What a comparison requires of each key of its range, or of an absent key if there is none.
 pub(super) struct Condition<'a> {
@@ -93,16 +93,14 @@ impl<'a> Executor<'a> {
     ) -> Result<Option<T>, OperationError> {
         self.budget.charge_staged(key, &value)?;
         let at = self.store.state.revision.next();
-        let (mut old, mut previous) = (None, None);
-        match returns {
-            None => old = self.store.view().head(key)?,
-            Some(returned) => {
-                if let Some(record) = self.store.view().get(key)? {
-                    let version = record.version()?;
-                    self.budget.charge_output(key, version.value)?;
-                    (old, previous) = (Some(version.head()), Some(returned(&version, key.clone())));
-                }
-            }
+        let view = self.store.view();
+        let (old, mut previous) = (view.head(key)?, None);
+        if let Some(returned) = returns.filter(|_| old.is_some())
+            && let Some(record) = view.get(key)?
+        {
+            let version = record.version()?;
+            self.budget.charge_output(key, version.value.len())?;
+            previous = Some(returned(&version, key.clone(), view.values())?);
         }
         let set = NewVersion::after(old.map(|old| old.version), at, value, lease);
         let before = old.map(Before::of);
@@ -119,14 +117,17 @@ impl<'a> Executor<'a> {
         returns: Returns<T>,
     ) -> Result<(u64, Vec<T>), OperationError> {
         let (mut keys, mut previous) = (Vec::new(), Vec::new());
-        self.store.view().for_each(range, None, &mut self.budget, |key, version, budget| {
+        let view = self.store.view();
+        view.for_each(range, None, &mut self.budget, |key, version, budget| {
             budget.charge_staged(key, &[])?;
             let key = Bytes::copy_from_slice(key);
             if let Some(returned) = returns {
-                budget.charge_output(&key, version.value)?;
-                previous.push(returned(version, key.clone()));
+                budget.charge_output(&key, version.value.len())?;
+                previous.push(returned(version, key.clone(), view.values())?);
             }
-            keys.push((key, Before::of(version.head())));
+            // A staged version is read with its value, also if that is going to be apart.
+            let stored = view.staged.get(&key).and_then(Change::stored).unwrap_or(*version);
+            keys.push((key, Before::of(stored.head())));
             Ok(ControlFlow::Continue(()))
         })?;
         let at = self.store.state.revision.next();
@@ -149,24 +150,28 @@ impl Condition<'_> {
         let is_of_value = matches!(self.operand, Operand::Value(_));
         if let (KeyRange::Key(key), false) = (range, is_of_value) {
             budget.charge_key()?;
-            return Ok(self.holds_for(&view.head(key)?.map(|it| it.version).unwrap_or_default()));
+            let version = view.head(key)?.map(|it| it.version).unwrap_or_default();
+            return Ok(self.holds_for(&version, view)?);
         }
         let mut verdict = None;
         view.for_each(range, None, budget, |_, version, _| {
-            let holds = *verdict.insert(self.holds_for(version));
+            let holds = *verdict.insert(self.holds_for(version, view)?);
             Ok(if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })?;
-        Ok(verdict.unwrap_or_else(|| !is_of_value && self.holds_for(&Version::default())))
+        match verdict {
+            Some(holds) => Ok(holds),
+            None => Ok(!is_of_value && self.holds_for(&Version::default(), view)?),
+        }
     }
 
-    fn holds_for(&self, version: &Version<'_>) -> bool {
-        (self.relation)(match self.operand {
-            Operand::Value(value) => version.value.cmp(value),
+    fn holds_for(&self, version: &Version<'_>, view: &View<'_>) -> Result<bool, ReadError> {
+        Ok((self.relation)(match self.operand {
+            Operand::Value(value) => view.values().read(version.value, |it| it.cmp(value))?,
             Operand::Version(number) => i128::from(version.version).cmp(&number),
             Operand::Created(number) => i128::from(version.created.get()).cmp(&number),
             Operand::Modified(number) => i128::from(version.modified.get()).cmp(&number),
             Operand::Lease(number) => version.lease.map_or(0, |it| it.get().into()).cmp(&number),
             Operand::Unknown => Ordering::Equal,
-        })
+        }))
     }
 }

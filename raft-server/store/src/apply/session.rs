@@ -141,7 +141,7 @@ impl Sessions {
 
     /// Adds the staged changes to the batch.
     pub(crate) fn write_to(&self, database: &Database, batch: &mut WriteBatch) {
-        let family = database.family(Family::Sessions);
+        let family = &database.family(Family::Sessions);
         for (id, record) in &self.staged {
             match record {
                 Some(at) => {
@@ -183,7 +183,7 @@ impl Sessions {
         }
         let record = database
             .db()
-            .get_pinned_cf(database.family(Family::Sessions), layout::session_key(id))
+            .get_pinned_cf(&database.family(Family::Sessions), layout::session_key(id))
             .map_err(|source| ReadError::io("reading a session", source))?;
         match record {
             Some(record) => Ok(Bytes::copy_from_slice(SessionRecord::decode(&record)?.output)),

@@ -14,7 +14,7 @@ use super::session::Sessions;
 use crate::error::ReadError;
 use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{STATE_KEY, State};
-use crate::format::{layout, total};
+use crate::format::{layout, total, value};
 use crate::read::view::View;
 use crate::storage::{
     Before, Change, Database, Family, KEPT_BYTES, NewVersion, OperationCounts, Staged,
@@ -80,10 +80,11 @@ impl Store {
     pub(crate) fn set(
         &mut self,
         key: &Bytes,
-        set: NewVersion,
+        mut set: NewVersion,
         before: Option<Before>,
         at: Revision,
     ) {
+        set.number = self.database.value_numbers().next(set.value.len()).map(|it| it.number);
         self.staged.change(key, Change { at, set: Some(set) }, before);
         self.state.keys += u64::from(before.is_none());
     }
@@ -165,10 +166,10 @@ impl Store {
     fn batch(&mut self) -> WriteBatch {
         let staged_bytes = usize::try_from(self.staged_bytes()).unwrap_or(0);
         let mut batch = WriteBatch::with_capacity_bytes(staged_bytes + STATE_RECORDS_BYTES);
-        let versions = self.database.family(Family::Versions);
+        let versions = &self.database.family(Family::Versions);
         for (key, change) in self.staged.changes() {
             let timestamp = layout::timestamp(change.at);
-            match change.version() {
+            match change.stored() {
                 Some(version) => {
                     self.record.clear();
                     version.encode(&mut self.record);
@@ -178,6 +179,7 @@ impl Store {
             }
         }
         self.record.shrink_to(KEPT_BYTES);
+        write_values(&self.database, &mut self.staged, &mut batch);
         changes::write(self.staged.operations(), &mut batch);
         for (key, record) in self.staged.records() {
             match record {
@@ -194,5 +196,33 @@ impl Store {
         batch.put(STATE_KEY, self.state.encode());
         session_index::put_state(&mut batch, &self.state);
         batch
+    }
+}
+
+/// Adds the values that are kept apart, and the records by which they are freed.
+fn write_values(database: &Database, staged: &mut Staged, batch: &mut WriteBatch) {
+    if !database.value_numbers().is_enabled() {
+        return;
+    }
+    let mut family = None;
+    for set in staged.changes().filter_map(|(_, change)| change.set.as_ref()) {
+        if let Some(reference) = set.reference() {
+            let family = family.get_or_insert_with(|| database.family(Family::Values));
+            batch.put_cf(family, reference.key(), &set.value);
+        }
+    }
+    if family.is_some() {
+        database.value_numbers().write_to(batch);
+    }
+    for (reference, at) in std::mem::take(&mut staged.superseded_values) {
+        reference.supersede(at, batch);
+    }
+    for operation in staged.operations() {
+        let leased = operation.change.set.as_ref().filter(|set| set.lease.is_some());
+        if let Some(reference) = leased.and_then(NewVersion::reference) {
+            batch.put(value::leased_key(&operation.key), reference.encode());
+        } else if operation.before.is_some_and(|it| it.lease.is_some() && it.apart.is_some()) {
+            batch.delete(value::leased_key(&operation.key));
+        }
     }
 }

@@ -10,7 +10,9 @@
 //! | `versions` | user key, at a revision | create revision, mod revision, version: three numbers; if the highest bit of the version is set, a lease; then the value |
 //! | `sessions` | session id | serial, index of its last command: two numbers; then the encoded output |
 //!
-//! Numbers are eight bytes, big-endian. An upgraded store has [further records](super::record_keys).
+//! Numbers are eight bytes, big-endian. An upgraded store has [further records](super::record_keys). If a value is
+//! [kept apart](super::value), its version has the lease 0, and then three numbers: its real lease or 0, the number of
+//! the value, and its length.
 //!
 //! `versions` holds every version of every key once. Its keys have timestamps, which RocksDB compares
 //! after the key, the newest first: the revision that wrote the version. So the newest state is read
@@ -21,6 +23,7 @@
 use raft_core::{LogId, LogIndex, Term};
 use raft_server_protocol::commands::{Revision, SessionLimits, StoreRefusal};
 
+use super::value::{REFERENCE_BYTES, Reference, Value};
 use crate::etcd_types::LeaseId;
 
 /// Column family of the versions of keys.
@@ -139,7 +142,7 @@ pub(crate) struct Version<'a> {
     pub(crate) modified: Revision,
     pub(crate) version: u64,
     pub(crate) lease: Option<LeaseId>,
-    pub(crate) value: &'a [u8],
+    pub(crate) value: Value<'a>,
 }
 
 /// What a put and most comparisons need of a version.
@@ -147,32 +150,46 @@ pub(crate) struct Version<'a> {
 pub(crate) struct Head {
     /// Its value is empty.
     pub(crate) version: Version<'static>,
+    /// What the value takes in the record.
     pub(crate) value_bytes: usize,
+    pub(crate) apart: Option<Reference>,
 }
 
 impl<'a> Version<'a> {
     pub(crate) const fn head(&self) -> Head {
         let Self { created, modified, version, lease, value } = *self;
-        let version = Version { created, modified, version, lease, value: &[] };
-        Head { version, value_bytes: value.len() }
+        let version = Version { created, modified, version, lease, value: Value::EMPTY };
+        Head { version, value_bytes: value.record_bytes(), apart: value.reference() }
     }
 
     /// The length of its record.
     pub(crate) const fn record_bytes(&self) -> usize {
-        HEAD_BYTES + if self.lease.is_some() { NUMBER_BYTES } else { 0 } + self.value.len()
+        match (self.value, self.lease) {
+            (Value::Inline(value), None) => HEAD_BYTES + value.len(),
+            (Value::Inline(value), Some(_)) => HEAD_BYTES + NUMBER_BYTES + value.len(),
+            (Value::Apart(_), _) => HEAD_BYTES + REFERENCE_BYTES,
+        }
     }
 
     /// Appends the value of its record.
     pub(crate) fn encode(&self, record: &mut Vec<u8>) {
         record.reserve(self.record_bytes());
-        let version = self.version | self.lease.map_or(0, |_| HAS_LEASE);
+        let has_lease = self.lease.is_some() || self.value.reference().is_some();
+        let version = self.version | if has_lease { HAS_LEASE } else { 0 };
         for number in [self.created.get(), self.modified.get(), version] {
             record.extend_from_slice(&number.to_be_bytes());
         }
-        if let Some(lease) = self.lease {
-            record.extend_from_slice(&lease.get().to_be_bytes());
+        let lease = self.lease.map_or(0, LeaseId::get).to_be_bytes();
+        match self.value {
+            Value::Inline(value) => {
+                record.extend_from_slice(if has_lease { &lease } else { &[] });
+                record.extend_from_slice(value);
+            }
+            Value::Apart(reference) => {
+                record.extend_from_slice([[0; NUMBER_BYTES], lease].as_flattened());
+                record.extend_from_slice(&reference.encode());
+            }
         }
-        record.extend_from_slice(self.value);
     }
 
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
@@ -180,8 +197,15 @@ impl<'a> Version<'a> {
         let (created, rest) = number(bytes).ok_or(damaged)?;
         let (modified, rest) = number(rest).ok_or(damaged)?;
         let (version, rest) = number(rest).ok_or(damaged)?;
-        let (lease, value) =
-            if version & HAS_LEASE == 0 { (0, rest) } else { number(rest).ok_or(damaged)? };
+        let (lease, value) = match (version & HAS_LEASE != 0).then(|| number(rest)) {
+            None => (0, Value::Inline(rest)),
+            Some(None) => return Err(damaged),
+            Some(Some((0, rest))) => {
+                let (lease, reference) = number(rest).ok_or(damaged)?;
+                (lease, Value::Apart(Reference::decode(reference).ok_or(damaged)?))
+            }
+            Some(Some((lease, value))) => (lease, Value::Inline(value)),
+        };
         Ok(Self {
             created: Revision(created),
             modified: Revision(modified),

@@ -183,7 +183,7 @@ fn read_spans(
             }
         }
         let exists = view.as_of(&newest, revision, &mut 0)?.is_some();
-        let extra = newest.version.map_or(0, |version| version.value.len() / WEIGHT_BYTES);
+        let extra = newest.version.map_or(0, |version| version.value.record_bytes() / WEIGHT_BYTES);
         let (_, span) = spans.last_mut().expect("there is a span");
         span.keys += u32::from(exists);
         span.weight += 1 + u32::try_from(extra).map_or(SPAN_WEIGHT, |it| it.min(SPAN_WEIGHT));

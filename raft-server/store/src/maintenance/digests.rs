@@ -12,15 +12,16 @@ use std::time::{Duration, Instant};
 
 use raft_core::LogIndex;
 use raft_core::ports::{DigestSink, StateDigest};
-use rocksdb::{DB, DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
+use rocksdb::{DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
 
 use crate::error::ReadError;
 use crate::etcd_types::store::Status;
+use crate::format::engine::Db;
 use crate::format::layout::State;
 use crate::format::record_keys::{ATTACHED, LEASE, ROLE, STATUS, TABLES, USER};
 use crate::read::hash::Hash;
 use crate::read::reader::view;
-use crate::storage::{Database, Versions};
+use crate::storage::{Database, PinnedValues, Versions};
 use crate::tables::table_set::decode;
 
 /// The name by which log filters select this file.
@@ -105,7 +106,8 @@ fn digest_of(hashed: Result<Option<u32>, ReadError>) -> Option<StateDigest> {
 struct Scan<'a> {
     state: State,
     versions: Versions<'a>,
-    tables: DBRawIteratorWithThreadMode<'a, DB>,
+    values: PinnedValues<'a>,
+    tables: DBRawIteratorWithThreadMode<'a, Db>,
 }
 
 impl<'a> Scan<'a> {
@@ -117,17 +119,17 @@ impl<'a> Scan<'a> {
         options.set_iterate_upper_bound(TABLES[1]);
         let tables = database.db().raw_iterator_opt(options);
         let versions = view(database, None, state.compact_revision).versions_once(None);
-        Ok(Self { state, versions, tables })
+        Ok(Self { state, versions, values: PinnedValues::new(database.db()), tables })
     }
 
     /// `None` if it is no longer wanted.
     fn hash(self, pace: &mut Pace) -> Result<Option<u32>, ReadError> {
-        let Self { state, mut versions, mut tables } = self;
+        let Self { state, mut versions, mut values, mut tables } = self;
         let mut hash = Hash::new(state.compact_revision, state.revision);
         hash.number(state.keys);
         versions.seek(&[]);
         while let Some(written) = versions.get()? {
-            hash.written(&written);
+            hash.written(&written, &mut values)?;
             if !pace.admits(written.key.len() + written.version.map_or(0, |it| it.value.len())) {
                 return Ok(None);
             }
@@ -199,6 +201,7 @@ mod tests {
     use crate::etcd_types::store::{Lease, Member};
     use crate::format::layout::{self, Version};
     use crate::format::record_keys;
+    use crate::format::value::Value;
     use crate::storage::Family;
     use crate::test_store::TestStore;
 
@@ -293,9 +296,15 @@ mod tests {
         let (db, at) = (database.db(), Revision(2));
         let alter = |value| {
             let mut record = Vec::new();
-            Version { created: at, modified: at, version: 1, lease: None, value }
-                .encode(&mut record);
-            let versions = database.family(Family::Versions);
+            Version {
+                created: at,
+                modified: at,
+                version: 1,
+                lease: None,
+                value: Value::Inline(value),
+            }
+            .encode(&mut record);
+            let versions = &database.family(Family::Versions);
             db.put_cf_with_ts(versions, "kept", layout::timestamp(at), record).unwrap();
         };
         alter(b"wrong");

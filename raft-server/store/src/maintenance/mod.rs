@@ -10,4 +10,5 @@ pub(crate) mod samples;
 pub(crate) mod sweep;
 pub(crate) mod threads;
 mod totals;
+pub(crate) mod values;
 mod versions;

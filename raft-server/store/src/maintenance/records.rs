@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use rocksdb::{
-    BottommostLevelCompaction, ColumnFamily, CompactOptions, DEFAULT_COLUMN_FAMILY_NAME, Range,
-    ReadOptions,
+    BottommostLevelCompaction, CompactOptions, DEFAULT_COLUMN_FAMILY_NAME, Range, ReadOptions,
 };
 
+use super::values;
 use crate::error::ReadError;
+use crate::format::engine::ColumnFamily;
 use crate::format::layout::SESSIONS;
 use crate::format::record_keys::CHANGES;
 use crate::format::sample;
@@ -62,6 +63,7 @@ impl Records {
     }
 
     fn try_step(&mut self, database: &Database) -> Result<(), ReadError> {
+        values::merge_small_files(database)?;
         let writes = database.db().latest_sequence_number();
         let is_busy = writes - std::mem::replace(&mut self.writes, writes) > BUSY_WRITES;
         self.pause_left = self.pause_left.saturating_sub(1);
@@ -94,7 +96,7 @@ pub(super) fn free(database: &Database) -> Result<(), ReadError> {
 fn free_from(database: &Database, bytes_min: u64) -> Result<u64, ReadError> {
     let mut remaining_bytes = 0;
     for (name, from) in FAMILIES {
-        let family = database.db().cf_handle(name).expect("opened with the database");
+        let family = &database.db().cf_handle(name).expect("opened with the database");
         let ranges = [Range::new(from, END)];
         let file_bytes = || database.db().get_approximate_sizes_cf(family, &ranges)[0];
         if file_bytes() < bytes_min {
@@ -106,6 +108,7 @@ fn free_from(database: &Database, bytes_min: u64) -> Result<u64, ReadError> {
             let mut options = CompactOptions::default();
             options.set_exclusive_manual_compaction(false);
             options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+            let _same_families = database.same_families();
             database.db().compact_range_cf_opt(family, Some(from), Some(END), &options);
         }
         remaining_bytes += file_bytes();
@@ -113,7 +116,11 @@ fn free_from(database: &Database, bytes_min: u64) -> Result<u64, ReadError> {
     Ok(remaining_bytes)
 }
 
-fn record_bytes(database: &Database, family: &ColumnFamily, from: &[u8]) -> Result<u64, ReadError> {
+fn record_bytes(
+    database: &Database,
+    family: &ColumnFamily<'_>,
+    from: &[u8],
+) -> Result<u64, ReadError> {
     let mut options = ReadOptions::default();
     options.fill_cache(false);
     let (mut records, mut bytes) = (database.db().raw_iterator_cf_opt(family, options), 0);
@@ -140,7 +147,7 @@ mod tests {
 
     /// Writes sessions, or removes them.
     fn write(database: &Database, ids: std::ops::Range<u64>, exist: bool) {
-        let (mut batch, family) = (WriteBatch::default(), database.family(Family::Sessions));
+        let (mut batch, family) = (WriteBatch::default(), &database.family(Family::Sessions));
         for key in ids.map(u64::to_be_bytes) {
             if exist {
                 batch.put_cf(family, key, [1; 16 << 10])

@@ -20,13 +20,6 @@ pub(super) fn released(
     sum_before(database, part, revision.next(), |_| Ok(()))
 }
 
-/// Publishes the same for the whole database.
-pub(super) fn estimate(database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
-    let bytes = released(database, &Part::ALL, compact_revision)?.bytes;
-    database.sweep_state().set_released_bytes(bytes);
-    Ok(())
-}
-
 /// Removes the samples of what was superseded before a revision, once that is freed.
 pub(super) fn forget(database: &Database, part: &Part, before: Revision) -> Result<(), ReadError> {
     let mut batch = WriteBatch::default();
@@ -59,7 +52,7 @@ impl<'a> Sampler<'a> {
         let is_deleted = std::mem::replace(&mut self.follows_deletion, written.version.is_none());
         if let Some((version, superseded)) = written.version.zip(written.superseded)
             && let Some(sample) =
-                Sample::of(written.key, version.value.len(), superseded, is_deleted)
+                Sample::of(written.key, version.value.record_bytes(), superseded, is_deleted)
         {
             sample.write_to(&mut self.batch);
         }

@@ -5,15 +5,20 @@
 //! [totals](crate::format::total) then leave room for much more, a second [`Pass`] reads all ranges. A *full* sweep,
 //! which others request, leaves no range alone. A range that cannot be freed is tried again later.
 //!
+//! [Values](super::values) that are kept apart from their keys are freed first.
+//!
 //! A sweep goes up to the compact revision, or to the oldest one that a reader holds. Another one follows when that rises.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use raft_core::durations::Readable;
 use raft_server_protocol::commands::Revision;
 
+use super::part::Part;
 use super::pass::{Pass, Scope};
 use super::totals::{self, Deletions};
+use super::values::{self, Run};
 use super::{records, samples};
 use crate::error::ReadError;
 use crate::storage::{Bounds, Database, Rank};
@@ -47,6 +52,10 @@ pub(crate) struct Sweep {
     /// Its pauses for readers since the last sweep began.
     held_pauses: u32,
     pass: Option<Pass>,
+    /// The files of values that it frees before the first part of that pass.
+    runs: VecDeque<Run>,
+    /// One of them could not be freed, so the parts go first.
+    has_failed_run: bool,
     /// Steps without an effect since the last one that had one.
     failures: u32,
 }
@@ -75,6 +84,8 @@ impl Sweep {
             deletions: Deletions::NONE,
             held_pauses: 0,
             pass: None,
+            runs: VecDeque::new(),
+            has_failed_run: false,
             failures: 0,
         }
     }
@@ -112,6 +123,18 @@ impl Sweep {
             self.pass = None;
         }
         let Some(pass) = &mut self.pass else { return self.begin(database, compact_revision) };
+        if self.has_failed_run
+            && pass.parts.is_empty()
+            && pass.revision < database.holds().release_before(compact_revision)
+        {
+            // The later compaction may have released whole files, whose deletion needs no space.
+            (self.pass, self.has_failed_run) = (None, false);
+            return Ok(Step::AGAIN);
+        }
+        if !self.runs.is_empty() && (!self.has_failed_run || pass.parts.is_empty()) {
+            let revision = pass.revision;
+            return self.free_values(database, revision, time);
+        }
         let Some(part) = pass.parts.front().cloned() else { return self.end_pass(database) };
         if !pass.reads(database, &part)? {
             pass.skip();
@@ -136,6 +159,31 @@ impl Sweep {
         }
     }
 
+    /// Frees the next run of values.
+    fn free_values(
+        &mut self,
+        database: &Database,
+        revision: Revision,
+        time: Duration,
+    ) -> Result<Step, ReadError> {
+        let written_bytes: u64 = self.runs.iter().map(Run::kept_bytes).sum();
+        if written_bytes > self.step_bytes as u64
+            && !self.runs[0].is_cheap()
+            && self.request.is_none()
+            && let Some(wait) = time_until_turn(self.rank.get(), time)
+        {
+            return Ok(Step::Done(Some(wait)));
+        }
+        self.runs.rotate_left(1);
+        self.has_failed_run = true;
+        if !self.runs[self.runs.len() - 1].free(database, revision)? {
+            return Ok(Step::NothingFreed);
+        }
+        self.runs.pop_back();
+        (self.failures, self.has_failed_run) = (0, false);
+        Ok(Step::AGAIN)
+    }
+
     /// Begins a sweep if one is due.
     fn begin(
         &mut self,
@@ -153,6 +201,8 @@ impl Sweep {
             request.is_full = !request.has_begun || request.compact_revision <= revision;
         }
         let scope = if self.is_full() { Scope::Full } else { Scope::Sampled };
+        self.has_failed_run = false;
+        self.runs = values::due(database, revision, self.is_full())?.into();
         self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
         self.held_pauses = 0;
         self.request.iter_mut().for_each(|request| request.has_begun = true);
@@ -219,9 +269,12 @@ fn count(
     compact_revision: Revision,
     left_bytes: u64,
 ) -> Result<(), ReadError> {
-    samples::estimate(database, compact_revision)?;
-    let version_bytes =
-        totals::released_bytes_max(database, compact_revision)?.saturating_sub(left_bytes);
+    let value_bytes = values::released_bytes(database, compact_revision)?;
+    let sampled = samples::released(database, &Part::ALL, compact_revision)?;
+    database.sweep_state().set_released_bytes(sampled.bytes.saturating_add(value_bytes));
+    let version_bytes = totals::released_bytes_max(database, compact_revision)?
+        .saturating_sub(left_bytes)
+        .saturating_add(value_bytes);
     let record_bytes = database.record_bytes();
     let mut bounds = database.sweep_state().bounds();
     let record_bytes = bounds.record_bytes.min(record_bytes);
@@ -246,7 +299,7 @@ fn time_until_turn(rank: u64, time: Duration) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::part::{Part, parts};
+    use super::super::part::parts;
     use super::super::versions::first_superseded;
     use super::*;
     use crate::test_store::TestDatabase;

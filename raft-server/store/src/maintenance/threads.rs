@@ -9,6 +9,9 @@ use super::records::Records;
 use super::sweep::Sweep;
 use crate::storage::{Database, Rank};
 
+/// What a store without writes keeps in its write buffers.
+const IDLE_BYTES_MAX: u64 = 4 << 20;
+
 /// The threads that work on one database. Reads below a compact revision are refused before a
 /// sweep begins, and the durable applied index rises after a flush, so nothing else depends on their
 /// progress.
@@ -32,14 +35,6 @@ impl Maintenance {
         database.sweep_state().set_wake(sweeper.wake());
         // An earlier process may not have finished.
         sweeper.request();
-        let (read, mut records) = (Arc::clone(database), Records::default());
-        // A start has other work. The first step only begins the interval.
-        let mut has_begun = false;
-        let records = Background::start("kv-records", move || {
-            let has_begun = std::mem::replace(&mut has_begun, true);
-            Some(if has_begun { records.step(&read) } else { Records::INTERVAL })
-        })?;
-        records.request();
         let flushed = Arc::clone(database);
         let flush_failure = Arc::new(OnceLock::new());
         let failure = Arc::clone(&flush_failure);
@@ -50,8 +45,30 @@ impl Maintenance {
             {
                 let _ = failure.set(error.to_string());
             }
+            if flushed.memory().follows_data() {
+                flushed.fit_memory();
+            }
             None
         })?;
+        let (read, mut records, flush) = (Arc::clone(database), Records::default(), flusher.wake());
+        // A start has other work. The first step only begins the interval.
+        let (mut has_begun, mut unflushed_bytes) = (false, 0);
+        let records = Background::start("kv-records", move || {
+            if read.memory().follows_data() {
+                read.fit_memory();
+                let before = std::mem::replace(&mut unflushed_bytes, read.unflushed_bytes());
+                if before == unflushed_bytes
+                    && before > IDLE_BYTES_MAX
+                    && let Some(flush) = flush.upgrade()
+                {
+                    // One that is queued serves as well.
+                    let _ = flush.try_send(());
+                }
+            }
+            let has_begun = std::mem::replace(&mut has_begun, true);
+            Some(if has_begun { records.step(&read) } else { Records::INTERVAL })
+        })?;
+        records.request();
         let (counted, mut counter) = (Arc::clone(database), Counter::default());
         let counter = Background::start("kv-counter", move || counter.step(&counted))?;
         counter.request();

@@ -142,8 +142,8 @@ impl History {
 fn value_bytes_at(database: &Database, key: &[u8], at: Revision) -> Result<usize, ReadError> {
     let mut options = ReadOptions::default();
     options.fill_cache(false);
-    let record = version_at(database.db(), database.family(Family::Versions), options, key, at)?;
-    record.map_or(Ok(0), |record| Ok(record.version()?.value.len()))
+    let record = version_at(database.db(), &database.family(Family::Versions), options, key, at)?;
+    record.map_or(Ok(0), |record| Ok(record.version()?.value.record_bytes()))
 }
 
 /// Passes the totals of some revisions to `visit`. Both bounds are included.

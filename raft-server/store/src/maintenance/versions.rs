@@ -37,8 +37,10 @@ pub(super) fn measure(
     while let Some(written) = versions.get()? {
         let is_deletion = written.version.is_none();
         let released_at = if is_deletion { Some(written.at) } else { written.superseded };
-        let bytes =
-            sample::stored_bytes(written.key, written.version.map_or(0, |it| it.value.len()));
+        let bytes = sample::stored_bytes(
+            written.key,
+            written.version.map_or(0, |it| it.value.record_bytes()),
+        );
         measured.all_bytes += bytes;
         if released_at.is_some_and(|at| at <= revision) {
             measured.released.bytes += bytes;
@@ -59,7 +61,7 @@ pub(super) fn measure(
 pub(super) fn stored_bytes(database: &Database, part: &Part) -> u64 {
     // RocksDB needs an end that is not below the start.
     let end = part.end.clone().unwrap_or_else(|| [&[0xff; 16][..], &part.start].concat());
-    let (versions, range) = (database.family(Family::Versions), Range::new(&part.start, &end));
+    let (versions, range) = (&database.family(Family::Versions), Range::new(&part.start, &end));
     database.db().get_approximate_sizes_cf(versions, &[range]).into_iter().sum()
 }
 

@@ -2,6 +2,11 @@
 
 use raft_server_protocol::commands::{Rules, StoreRefusal};
 
+/// [`Rules::weight`], for a value that is not read.
+pub(crate) const fn weight(key: &[u8], value_bytes: usize) -> u64 {
+    Rules::weight(key, &[]) + value_bytes as u64
+}
+
 /// The budget of one command. Whether it suffices depends on the command, the replicated state and
 /// the [`Rules`] alone: not on what other commands have staged, what is flushed, or which
 /// superseded versions are still on disk.
@@ -45,9 +50,13 @@ impl Budget {
     }
 
     /// Counts a key that is to be part of the output.
-    pub(crate) fn charge_output(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreRefusal> {
+    pub(crate) fn charge_output(
+        &mut self,
+        key: &[u8],
+        value_bytes: usize,
+    ) -> Result<(), StoreRefusal> {
         let refusal = StoreRefusal::TooLarge { bytes_max: self.rules.output_bytes_max };
-        let bytes = Rules::weight(key, value);
+        let bytes = weight(key, value_bytes);
         self.output_bytes_left = self.output_bytes_left.checked_sub(bytes).ok_or(refusal)?;
         Ok(())
     }

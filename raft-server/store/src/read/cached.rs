@@ -9,7 +9,7 @@ use super::reader::KvReader;
 use super::view;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::{NEWEST, STATE_KEY, State};
-use crate::storage::{Database, Family, Record};
+use crate::storage::{Caching, Database, Family, Record, Values};
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not
 /// contain it.
@@ -29,7 +29,8 @@ impl KvReader {
         let RangeRequest { range: KeyRange::Key(key), revision: None, .. } = request else {
             return Ok(None);
         };
-        let read = self.newest_in_memory(key, |record| result_body(request, key, record))?;
+        let read =
+            self.newest_in_memory(key, |record, values| result_body(request, key, record, values))?;
         Ok(read.map(|(revision, body)| QueryResult { revision, body }))
     }
 
@@ -37,11 +38,15 @@ impl KvReader {
     pub(crate) fn newest_in_memory<T>(
         &self,
         key: &[u8],
-        read: impl Fn(Option<Record<'_>>) -> Result<T, ReadError>,
+        read: impl Fn(Option<Record<'_>>, Values<'_>) -> Result<T, ReadError>,
     ) -> Result<Option<(Revision, T)>, ReadError> {
         let database = self.database();
         let revision = database.revision();
         let options = if self.is_simulated { database.newest() } else { database.in_memory() };
+        let values =
+            database.values(if self.is_simulated { Caching::Fills } else { Caching::InMemory });
+        // The value may be on the disk, or freed by now. A read that holds its revision reports any other failure.
+        let read = |revision, record| read(record, values).ok().map(|it| (revision, it));
         let record = match database.recent().get(key) {
             Some(record) => Some(Record::Copied(record)),
             None => match cached_record(&database, key, options)? {
@@ -50,7 +55,7 @@ impl KvReader {
             },
         };
         if database.is_still_at(revision) {
-            return Ok(Some((revision, read(record)?)));
+            return Ok(read(revision, record));
         }
         // A write began in the meantime, so record and revision may be of different states.
         let snapshot = database.db().snapshot();
@@ -60,7 +65,7 @@ impl KvReader {
         let Some(state) = cached_state(&database, &options)? else { return Ok(None) };
         options.set_timestamp(NEWEST);
         let Some(record) = cached_record(&database, key, &options)? else { return Ok(None) };
-        Ok(Some((state.revision, read(record.map(Record::Disk))?)))
+        Ok(read(state.revision, record.map(Record::Disk)))
     }
 }
 
@@ -69,7 +74,7 @@ fn cached_record<'a>(
     key: &[u8],
     options: &ReadOptions,
 ) -> Result<Cached<'a>, ReadError> {
-    let family = database.family(Family::Versions);
+    let family = &database.family(Family::Versions);
     in_memory("reading a key", database.db().get_pinned_cf_opt(family, key, options))
 }
 
@@ -86,8 +91,9 @@ fn result_body(
     request: &RangeRequest,
     key: &[u8],
     record: Option<Record<'_>>,
+    values: Values<'_>,
 ) -> Result<QueryResultBody, ReadError> {
-    match view::one_key(request, key, record) {
+    match view::one_key(request, key, record, values) {
         Ok(result) => Ok(QueryResultBody::Range(result)),
         Err(OperationError::Refused(refused)) => Ok(QueryResultBody::Refused(refused)),
         Err(OperationError::Failed(error)) => Err(error),

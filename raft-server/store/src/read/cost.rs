@@ -12,11 +12,14 @@ use raft_server_protocol::commands::{
     KeyRange, Op, Projection, RangeBounds, RangeRequest, Revision, Rules, StoreRefusal, TxnOp,
 };
 
+use super::budget::weight;
+use super::gaps::GapSkipper;
 use super::reader::{self, KvReader};
 use super::view::View;
 use super::work::Work;
 use crate::error::ReadError;
 use crate::format::layout::State;
+use crate::format::value::Value;
 
 /// What the ranges of a command have cost so far.
 pub(super) struct Cost<'a> {
@@ -124,9 +127,12 @@ impl<'a> Cost<'a> {
         }
         let mut versions = self.view.versions_once(end.as_deref());
         versions.seek(start);
+        let mut skipper = GapSkipper::new(self.view.database, end.as_deref(), at);
         let (mut found, mut sum, mut largest) = (0, 0, 0);
         while let Some(newest) = versions.get()? {
             self.keys += 1;
+            // At a past revision the log examines deleted keys too.
+            let is_examined = newest.version.is_some() || revision.is_some();
             // A read that names a revision does not see the changes of its own transaction.
             if let Some(record) = self.view.as_of(&newest, at, &mut self.bytes)?
                 && (revision.is_some() || !self.is_changed(newest.key))
@@ -134,6 +140,8 @@ impl<'a> Cost<'a> {
                 self.live_keys += 1;
                 let value = record.version()?.value;
                 if !returned.are_first || found < returned.keys {
+                    let apart = value.reference().filter(|_| returned.has_values);
+                    self.bytes += apart.map_or(0, |it| it.bytes as u64);
                     let bytes = returned.bytes_of(newest.key, value);
                     (found, sum, largest) = (found + 1, sum + bytes, bytes.max(largest));
                 }
@@ -145,7 +153,9 @@ impl<'a> Cost<'a> {
                 return Ok(ControlFlow::Break(refusal));
             }
             let before = versions.bytes();
-            versions.next_key();
+            if !skipper.next_key(&mut versions, is_examined)? {
+                break;
+            }
             self.bytes += versions.bytes() - before;
         }
         self.output_bytes += sum.min(returned.keys.saturating_mul(largest));
@@ -178,8 +188,8 @@ struct Page {
 
 impl Page {
     /// Adds a key. Returns whether the range ends with it.
-    fn is_full_with(&mut self, key: &[u8], value: &[u8]) -> bool {
-        let weight = Rules::weight(key, if self.has_values { value } else { &[] });
+    fn is_full_with(&mut self, key: &[u8], value: Value<'_>) -> bool {
+        let weight = weight(key, if self.has_values { value.len() } else { 0 });
         if self.keys == 0 || (weight > self.bytes && !self.is_empty) {
             return true;
         }
@@ -203,14 +213,15 @@ pub(super) struct Scan<'a> {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Returned {
     pub(super) keys: u64,
+    /// Whether their values are read: to be returned, compared or sorted.
     pub(super) has_values: bool,
     /// Otherwise they may be any keys of the range.
     pub(super) are_first: bool,
 }
 
 impl Returned {
-    pub(super) const fn bytes_of(self, key: &[u8], value: &[u8]) -> u64 {
-        Rules::weight(key, if self.has_values { value } else { &[] })
+    pub(super) const fn bytes_of(self, key: &[u8], value: Value<'_>) -> u64 {
+        weight(key, if self.has_values { value.len() } else { 0 })
     }
 }
 

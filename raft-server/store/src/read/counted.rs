@@ -1,6 +1,7 @@
 //! Counts the whole spans within a range.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_server_protocol::commands::Revision;
@@ -8,7 +9,7 @@ use raft_server_protocol::commands::Revision;
 use crate::error::ReadError;
 use crate::etcd_types::Interval;
 use crate::etcd_types::store::change::Kind;
-use crate::storage::Database;
+use crate::storage::{Database, Hold, Tally};
 
 /// So many changes are read for a count in any case.
 const CHANGES_MIN: u64 = 20_000;
@@ -22,18 +23,22 @@ pub(crate) struct Counted {
 }
 
 impl Database {
+    /// The tally that is nearest to a revision, and a hold for the changes between them.
+    pub(super) fn tally_for(&self, revision: Revision) -> Option<(Arc<Tally>, Hold)> {
+        self.tables().indexed_after.filter(|after| *after <= revision)?;
+        let tally = self.tallies().nearest(revision)?;
+        let hold = self.holds().hold(tally.revision.min(revision))?;
+        Some((tally, hold))
+    }
+
     /// Counts most of a range at a revision that the caller holds. `None` if the index does not help.
     pub(crate) fn count_within(
         &self,
         range: &Interval,
         revision: Revision,
     ) -> Result<Option<Counted>, ReadError> {
-        let is_indexed = self.tables().indexed_after.is_some_and(|after| after <= revision);
-        let Some(tally) = self.tallies().nearest(revision).filter(|_| is_indexed) else {
-            return Ok(None);
-        };
+        let Some((tally, _hold)) = self.tally_for(revision) else { return Ok(None) };
         let (after, up_to) = (tally.revision.min(revision), tally.revision.max(revision));
-        let Some(_hold) = self.holds().hold(after) else { return Ok(None) };
         let end = range.end.as_ref().map(|end| tally.place_of(end));
         let first = tally.next(tally.place_of(&range.start));
         let Some(first) = first.filter(|first| end.is_none_or(|end| *first < end)) else {

@@ -9,6 +9,8 @@ use super::cost::{Cost, Returned, Scan};
 use super::reader::{self, KvReader};
 use super::work::Work;
 use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::compare::CompareTarget;
+use crate::etcd_types::etcd::range_request::SortTarget;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use crate::etcd_types::store::command::Op;
@@ -74,7 +76,7 @@ impl KvReader {
             let mut bytes = 0;
             for Read { range, revision, returned } in branch {
                 let (KeyRange::Key(key), None) = (range, revision) else { return Ok(None) };
-                let found = self.newest_in_memory(key, |record| {
+                let found = self.newest_in_memory(key, |record, _| {
                     record.map_or(Ok(0), |it| Ok(returned.bytes_of(key, it.version()?.value)))
                 })?;
                 let Some((_, of_key)) = found else { return Ok(None) };
@@ -127,7 +129,10 @@ const fn previous(prev_kv: bool) -> Returned {
 }
 
 fn add_comparisons(txn: &TxnRequest, reads: &mut Vec<Read>) {
-    let read = |it: &Compare| Read::new(&it.key, &it.range_end, Returned::default());
+    let read = |it: &Compare| {
+        let has_values = it.target() == CompareTarget::Value;
+        Read::new(&it.key, &it.range_end, Returned { has_values, ..Returned::default() })
+    };
     reads.extend(txn.compare.iter().filter_map(read));
 }
 
@@ -145,7 +150,8 @@ fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) -> u64 {
                 let limit = u64::try_from(range.limit).ok().filter(|limit| *limit > 0);
                 let keys = if range.count_only { 0 } else { limit.unwrap_or(u64::MAX) };
                 let are_first = !range.is_sorted() && !range.has_filters();
-                let returned = Returned { keys, has_values: !range.keys_only, are_first };
+                let has_values = !range.keys_only || range.sort_target() == SortTarget::Value;
+                let returned = Returned { keys, has_values, are_first };
                 let read = Read::new(&range.key, &range.range_end, returned);
                 reads.extend(
                     read.map(|read| Read { revision: revision_of(range.revision), ..read }),

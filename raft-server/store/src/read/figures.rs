@@ -5,6 +5,7 @@ use rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 
 use super::reader::KvReader;
 use crate::format::layout::{SESSIONS, VERSIONS};
+use crate::format::value::VALUES;
 use crate::storage::{Database, OperationCounts};
 
 /// The size and the revisions of a store at one moment.
@@ -75,7 +76,12 @@ impl KvReader {
 impl Database {
     /// As [`KvReader::size_bytes`].
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.bytes_of(self.record_families().chain([VERSIONS]))
+        self.bytes_of(self.record_families().chain([VERSIONS, VALUES]))
+    }
+
+    /// Fits its caches and write buffers to its size.
+    pub(crate) fn fit_memory(&self) {
+        self.memory().fit(self.size_bytes());
     }
 
     /// The part of that which is not versions.

@@ -4,20 +4,21 @@ use raft_server_protocol::commands::Revision;
 
 use crate::error::ReadError;
 use crate::format::layout::Version;
-use crate::storage::{Versions, Written};
+use crate::storage::{PinnedValues, Versions, Written};
 
 /// CRC-32C over every version that existed at some revision from `oldest` to `newest`, in the order
 /// of keys, the newest version of a key first. It does not depend on when commands were flushed or
 /// which versions were swept.
 pub(crate) fn hash(
     mut versions: Versions<'_>,
+    mut values: PinnedValues<'_>,
     oldest: Revision,
     newest: Revision,
 ) -> Result<u32, ReadError> {
     let mut hash = Hash::new(oldest, newest);
     versions.seek(&[]);
     while let Some(written) = versions.get()? {
-        hash.written(&written);
+        hash.written(&written, &mut values)?;
         versions.next()?;
     }
     Ok(hash.finish())
@@ -39,12 +40,17 @@ impl Hash {
     }
 
     /// Ignores deletions, and what cannot be read at `oldest` or later.
-    pub(crate) fn written(&mut self, written: &Written<'_>) {
+    pub(crate) fn written(
+        &mut self,
+        written: &Written<'_>,
+        values: &mut PinnedValues<'_>,
+    ) -> Result<(), ReadError> {
         if let Some(version) = &written.version
             && written.superseded.is_none_or(|superseded| superseded > self.oldest)
         {
-            self.version(written.key, version, written.superseded);
+            self.version(written.key, version, values.get(version.value)?, written.superseded);
         }
+        Ok(())
     }
 
     pub(crate) const fn finish(self) -> u32 {
@@ -53,7 +59,13 @@ impl Hash {
 
     /// Ignores versions that were created after `newest`. A version that was superseded after
     /// `newest` counts as not superseded.
-    fn version(&mut self, key: &[u8], version: &Version<'_>, superseded: Option<Revision>) {
+    fn version(
+        &mut self,
+        key: &[u8],
+        version: &Version<'_>,
+        value: &[u8],
+        superseded: Option<Revision>,
+    ) {
         if version.modified > self.newest {
             return;
         }
@@ -63,7 +75,7 @@ impl Hash {
         self.number(version.modified.get());
         self.number(version.version);
         self.number(superseded.get());
-        self.bytes(version.value);
+        self.bytes(value);
         if let Some(lease) = version.lease {
             self.number(lease.get().cast_unsigned());
         }

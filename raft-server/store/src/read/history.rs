@@ -17,7 +17,7 @@ use crate::etcd_types::etcd::{Event, KeyValue};
 use crate::etcd_types::store::Change;
 use crate::etcd_types::store::change::Kind;
 use crate::format::layout::Version;
-use crate::storage::{Database, Hold};
+use crate::storage::{Caching, Database, Hold};
 
 /// What one read of the history before the index returns, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;
@@ -181,7 +181,8 @@ impl HeldStore {
                 (EventType::Put, self.version(key, at)?.ok_or_else(missing)?)
             }
             Kind::Created | Kind::Updated => {
-                (EventType::Put, Version::decode(&change.version)?.message(key.clone()))
+                let values = self.database.values(Caching::Fills);
+                (EventType::Put, Version::decode(&change.version)?.message(key.clone(), values)?)
             }
         };
         let has_previous = has_previous && change.kind() != Kind::Created && at > self.oldest;
@@ -191,7 +192,8 @@ impl HeldStore {
 
     fn version(&self, key: &Bytes, at: Revision) -> Result<Option<KeyValue>, ReadError> {
         let record = reader::view(&self.database, None, self.oldest).get_on_disk(key, Some(at))?;
-        record.map(|record| Ok(record.version()?.message(key.clone()))).transpose()
+        let values = self.database.values(Caching::Fills);
+        record.map(|record| record.version()?.message(key.clone(), values)).transpose()
     }
 
     /// The events of changes up to a revision, as far as they fit.
@@ -261,7 +263,7 @@ impl HeldStore {
         let mut bytes = 0;
         for _ in 0..PROBED_VERSIONS_MAX {
             let Some(written) = versions.get()? else { return Ok(first) };
-            bytes += written.version.map_or(0, |version| version.value.len());
+            bytes += written.version.map_or(0, |version| version.value.record_bytes());
             if bytes > PROBED_BYTES_MAX {
                 break;
             }

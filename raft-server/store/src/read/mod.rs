@@ -6,6 +6,7 @@ pub(crate) mod cost;
 pub(crate) mod counted;
 pub(crate) mod etcd_cost;
 pub(crate) mod figures;
+mod gaps;
 pub(crate) mod hash;
 pub(crate) mod history;
 pub(crate) mod long_range;

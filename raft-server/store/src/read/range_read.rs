@@ -55,10 +55,12 @@ impl KvReader {
         if !request.range_end.is_empty() || request.revision > 0 {
             return Ok(None);
         }
-        let read = self.newest_in_memory(&request.key, |record| {
+        let read = self.newest_in_memory(&request.key, |record, values| {
             let version = record.as_ref().map(Record::version).transpose()?;
             let returned = version.filter(|it| !request.count_only && it.passes(request));
-            let kv = returned.map(|it| it.returned_by(request).message(request.key.clone()));
+            let kv = returned
+                .map(|it| it.returned_by(request).message(request.key.clone(), values))
+                .transpose()?;
             Ok((kv, i64::from(version.is_some())))
         })?;
         Ok(read.map(|(revision, (kv, count))| RangeResponse {
@@ -105,7 +107,9 @@ impl RangeRead {
     fn read_on(&mut self, work: &Work) -> Result<bool, ReadError> {
         let Self { request, database, scan, selection } = self;
         if request.range_end.is_empty() {
-            scan.look_up(database, &request.key, |version| selection.add(&request.key, version))?;
+            scan.look_up(database, &request.key, |version, values| {
+                selection.add(&request.key, version, values)
+            })?;
             return Ok(true);
         }
         scan.turn(database, work, selection)
@@ -189,17 +193,19 @@ impl RangeRest {
         }
         let (mut kvs, mut bytes) = (Vec::new(), 0);
         let part_bytes = if self.has_short_parts { SHORT_PART_BYTES } else { PART_BYTES };
-        let _ = self.scan.read_on(&self.database, work, None, |key, version| {
+        let _ = self.scan.read_on(&self.database, work, None, |key, version, values| {
             if bytes >= part_bytes || self.tail_keys == 0 {
-                return ControlFlow::Break(());
+                return Ok(ControlFlow::Break(()));
             }
             if let Some(version) = version.filter(|version| version.passes(&self.request)) {
-                let kv = version.returned_by(&self.request).message(Bytes::copy_from_slice(key));
+                let kv = version
+                    .returned_by(&self.request)
+                    .message(Bytes::copy_from_slice(key), values)?;
                 bytes += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
                 self.tail_keys -= 1;
                 kvs.push(kv);
             }
-            ControlFlow::Continue(())
+            Ok(ControlFlow::Continue(()))
         })?;
         if self.scan.rest.is_none() && self.tail_keys > 0 {
             let detail = format!("revision {} has changed while it was read", self.scan.revision);
@@ -217,8 +223,8 @@ impl RangeRest {
             let Selected { mut kv, lacks_value, bytes: length } = selected;
             if lacks_value {
                 let key = &kv.key;
-                self.scan.look_up(&self.database, key, |it| {
-                    kv.value = Bytes::copy_from_slice(it.value)
+                self.scan.look_up(&self.database, key, |it, values| {
+                    values.copy(it.value).map(|value| kv.value = value)
                 })?;
             }
             bytes += length;

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use raft_server_protocol::commands::{
     HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,
-    SessionLimits, StoreRefusal,
+    SessionLimits,
 };
 use tokio::sync::watch;
 
 use super::hash;
 use super::view::View;
 use crate::error::{OperationError, ReadError};
-use crate::storage::{Database, EMPTY, OperationCounts, Rank, SharedDatabase};
+use crate::format::engine::Snapshot;
+use crate::storage::{Database, EMPTY, OperationCounts, PinnedValues, Rank, SharedDatabase};
 use crate::tables::table_set::Tables;
 
 /// Reads what was flushed, on any thread, while commands are applied.
@@ -49,6 +50,12 @@ impl KvReader {
     /// Sets the place of this node among the members. They free space in turns, in that order.
     pub fn set_rank(&self, rank: u64) {
         self.rank.set(rank);
+    }
+
+    /// Lets the store keep large values apart from their keys, from the next such value or restore on. Release 0.1.2
+    /// cannot open the store afterwards. No output and no captured state depends on it.
+    pub fn permit_values_apart(&self) {
+        self.shared.permit_values_apart();
     }
 
     pub(super) fn operations(&self) -> OperationCounts {
@@ -115,8 +122,7 @@ impl KvReader {
         if let Some(result) = newest_of_one_key(&database, request)? {
             return Ok(result);
         }
-        let snapshot = database.db().snapshot();
-        let state = database.state(Some(&snapshot))?;
+        let (snapshot, state, _hold) = database.held_snapshot()?;
         let result_of = |body| QueryResult { revision: state.revision, body };
         if let Some(revision) = request.revision
             && let Err(refused) = state.check_revision(revision)
@@ -124,15 +130,7 @@ impl KvReader {
             return Ok(result_of(QueryResultBody::Refused(refused)));
         }
         let view = view(&database, Some(&snapshot), state.compact_revision);
-        let result = view.range(request, None);
-        // A sweep removes versions in spite of snapshots, and lets lookups of earlier revisions fail. It
-        // raises this number before.
-        let swept = database.swept();
-        if request.revision.is_some_and(|revision| revision < swept) {
-            let refused = StoreRefusal::Compacted { compact_revision: swept };
-            return Ok(result_of(QueryResultBody::Refused(refused)));
-        }
-        match result {
+        match view.range(request, None) {
             Ok(result) => Ok(result_of(QueryResultBody::Range(result))),
             Err(OperationError::Refused(refused)) => {
                 Ok(result_of(QueryResultBody::Refused(refused)))
@@ -155,7 +153,12 @@ impl KvReader {
         }
         let compact_revision = state.compact_revision;
         let view = view(&database, Some(&snapshot), compact_revision);
-        let hash = hash::hash(view.versions(None), compact_revision, revision)?;
+        let hash = hash::hash(
+            view.versions(None),
+            PinnedValues::new(database.db()),
+            compact_revision,
+            revision,
+        )?;
         Ok(result_of(QueryResultBody::Hash(HashResult { revision, compact_revision, hash })))
     }
 
@@ -191,20 +194,22 @@ fn newest_of_one_key(
         return Ok(None);
     };
     let revision = database.revision();
-    let body = match view(database, None, Revision::ZERO).range(request, None) {
+    let result = view(database, None, Revision::ZERO).range(request, None);
+    // Nothing holds the revision, so the value may even have been freed.
+    if !database.is_still_at(revision) {
+        return Ok(None);
+    }
+    let body = match result {
         Ok(result) => QueryResultBody::Range(result),
         Err(OperationError::Refused(refused)) => QueryResultBody::Refused(refused),
         Err(OperationError::Failed(error)) => return Err(error),
     };
-    if !database.is_still_at(revision) {
-        return Ok(None);
-    }
     Ok(Some(QueryResult { revision, body }))
 }
 
 pub(crate) fn view<'a>(
     database: &'a Database,
-    snapshot: Option<&'a rocksdb::Snapshot<'a>>,
+    snapshot: Option<&'a Snapshot<'a>>,
     compact_revision: Revision,
 ) -> View<'a> {
     View { database, snapshot, staged: &EMPTY, compact_revision }

@@ -10,13 +10,14 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{KeyRange, Revision};
 
 use super::counted::Counted;
+use super::gaps::GapSkipper;
 use super::reader;
 use super::selector::Selector;
 use super::work::Work;
 use crate::error::{OperationError, ReadError};
 use crate::etcd_types::Interval;
 use crate::format::layout::Version;
-use crate::storage::{Database, Hold};
+use crate::storage::{Caching, Database, Hold, Values};
 
 /// So many keys are counted one by one before the counted index is used.
 const COUNTED_KEYS_MIN: u64 = 64;
@@ -82,14 +83,15 @@ impl Scan {
             let (mut counted_keys, mut is_complete) = (0, false);
             let may_use_index = !self.has_used_index;
             let stop = self.counted.as_ref().map(|it| it.from.clone());
-            let flow = self.read_on(database, work, stop.as_deref(), |key, version| {
+            let flow = self.read_on(database, work, stop.as_deref(), |key, version, values| {
                 counted_keys += u64::from(selector.only_counts());
                 if counted_keys > COUNTED_KEYS_MIN && may_use_index {
-                    return ControlFlow::Break(());
+                    return Ok(ControlFlow::Break(()));
                 }
-                let flow = version.map_or(ControlFlow::Continue(()), |it| selector.offer(key, it));
+                let Some(version) = version else { return Ok(ControlFlow::Continue(())) };
+                let flow = selector.offer(key, version, values)?;
                 is_complete = flow.is_break();
-                flow
+                Ok(flow)
             })?;
             let Some(rest) = self.rest.as_mut().filter(|_| !is_complete) else { return Ok(true) };
             if flow.is_continue() {
@@ -108,15 +110,15 @@ impl Scan {
     }
 
     /// Passes a key to `visit` if it exists at the revision.
-    pub(super) fn look_up<T>(
+    pub(super) fn look_up(
         &self,
         database: &Database,
         key: &[u8],
-        visit: impl FnOnce(&Version<'_>) -> T,
+        visit: impl FnOnce(&Version<'_>, Values<'_>) -> Result<(), ReadError>,
     ) -> Result<(), ReadError> {
         let view = reader::view(database, None, self.revision);
         if let Some(record) = view.get_on_disk(key, Some(self.revision))? {
-            visit(&record.version()?);
+            visit(&record.version()?, view.values())?;
         }
         Ok(())
     }
@@ -128,7 +130,11 @@ impl Scan {
         database: &Database,
         work: &Work,
         stop: Option<&[u8]>,
-        mut visit: impl FnMut(&[u8], Option<&Version<'_>>) -> ControlFlow<()>,
+        mut visit: impl FnMut(
+            &[u8],
+            Option<&Version<'_>>,
+            Values<'_>,
+        ) -> Result<ControlFlow<()>, ReadError>,
     ) -> Result<ControlFlow<()>, ReadError> {
         let Some(rest) = self.rest.as_mut().filter(|rest| !rest.is_empty()) else {
             self.rest = None;
@@ -137,18 +143,23 @@ impl Scan {
         let (view, end) = (reader::view(database, None, self.revision), rest.end.as_deref());
         let mut versions = if self.is_long { view.versions_once(end) } else { view.versions(end) };
         versions.seek(&rest.start);
-        let (mut keys, mut past_bytes) = (0, 0);
+        let values = database.values(if self.is_long { Caching::Once } else { Caching::Fills });
+        let mut skipper = GapSkipper::new(database, end, self.revision);
+        let (mut keys, mut other_bytes, mut exists) = (0, 0, false);
         while let Some(newest) = versions.get()? {
             let ended = if stop.is_some_and(|stop| newest.key >= stop) {
                 Some(ControlFlow::Break(()))
             // The first key is read in any case, so that each turn makes progress.
-            } else if keys > 0 && !work.permits(keys, versions.bytes() + past_bytes) {
+            } else if keys > 0 && !work.permits(keys, versions.bytes() + other_bytes) {
                 self.is_long = true;
                 Some(ControlFlow::Continue(()))
             } else {
-                let record = view.as_of(&newest, self.revision, &mut past_bytes)?;
+                let record = view.as_of(&newest, self.revision, &mut other_bytes)?;
                 let version = record.as_ref().map(|record| record.version()).transpose()?;
-                Some(visit(newest.key, version.as_ref())).filter(ControlFlow::is_break)
+                exists = version.is_some();
+                other_bytes +=
+                    version.and_then(|it| it.value.reference()).map_or(0, |it| it.bytes as u64);
+                Some(visit(newest.key, version.as_ref(), values)?).filter(ControlFlow::is_break)
             };
             if let Some(flow) = ended {
                 rest.start = Bytes::copy_from_slice(newest.key);
@@ -156,7 +167,9 @@ impl Scan {
                 return Ok(flow);
             }
             keys += 1;
-            versions.next_key();
+            if !skipper.next_key(&mut versions, exists)? {
+                break;
+            }
         }
         self.rest = None;
         Ok(ControlFlow::Continue(()))

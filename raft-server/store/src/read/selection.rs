@@ -6,9 +6,12 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::selector::Selector;
+use crate::error::ReadError;
 use crate::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use crate::etcd_types::etcd::{KeyValue, RangeRequest};
 use crate::format::layout::Version;
+use crate::format::value::Value;
+use crate::storage::Values;
 
 /// What a selected key takes in memory besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 128;
@@ -69,17 +72,22 @@ impl Selection {
         self.kept_bytes
     }
 
-    pub(crate) fn add(&mut self, key: &[u8], version: &Version<'_>) {
+    pub(crate) fn add(
+        &mut self,
+        key: &[u8],
+        version: &Version<'_>,
+        values: Values<'_>,
+    ) -> Result<(), ReadError> {
         self.result.count += 1;
         if self.only_counts() || !version.passes(&self.request) {
-            return;
+            return Ok(());
         }
         let tail = &mut self.result.tail;
         let selected = self.result.keys.len() + tail.as_ref().map_or(0, |tail| tail.keys);
         if selected >= self.limit {
             self.result.more = true;
             if !self.is_sorted {
-                return;
+                return Ok(());
             }
         }
         let returned = version.returned_by(&self.request);
@@ -89,22 +97,23 @@ impl Selection {
             let first = || Tail { first: Bytes::copy_from_slice(key), keys: 0, bytes: 0 };
             let tail = tail.get_or_insert_with(first);
             (tail.keys, tail.bytes) = (tail.keys + 1, tail.bytes + bytes);
-            return;
+            return Ok(());
         }
         let kept = match self.request.sort_target() {
             SortTarget::Value => *version,
             SortTarget::Key | SortTarget::Version | SortTarget::Create | SortTarget::Mod => {
-                if fits { returned } else { Version { value: &[], ..returned } }
+                if fits { returned } else { Version { value: Value::EMPTY, ..returned } }
             }
         };
         let lacks_value = kept.value.len() < returned.value.len();
         let selected =
-            Selected { kv: kept.message(Bytes::copy_from_slice(key)), lacks_value, bytes };
+            Selected { kv: kept.message(Bytes::copy_from_slice(key), values)?, lacks_value, bytes };
         self.kept_bytes += selected.memory();
         self.result.keys.push(selected);
         if self.is_sorted && self.result.keys.len() >= self.limit.saturating_mul(2) {
             self.sort();
         }
+        Ok(())
     }
 
     pub(crate) fn finish(mut self) -> Selections {
@@ -137,9 +146,13 @@ impl Selection {
 
 impl Selector for Selection {
     /// The count is that of the whole range, whatever the limit.
-    fn offer(&mut self, key: &[u8], version: &Version<'_>) -> ControlFlow<()> {
-        self.add(key, version);
-        ControlFlow::Continue(())
+    fn offer(
+        &mut self,
+        key: &[u8],
+        version: &Version<'_>,
+        values: Values<'_>,
+    ) -> Result<ControlFlow<()>, ReadError> {
+        self.add(key, version, values).map(ControlFlow::Continue)
     }
 
     fn only_counts(&self) -> bool {
@@ -168,17 +181,22 @@ impl Version<'_> {
 
     /// What a range returns of it.
     pub(crate) const fn returned_by(&self, range: &RangeRequest) -> Self {
-        if range.keys_only { Self { value: &[], ..*self } } else { *self }
+        if range.keys_only { Self { value: Value::EMPTY, ..*self } } else { *self }
     }
 
     /// As a message of etcd's API.
-    pub(crate) fn message(&self, key: Bytes) -> KeyValue {
+    pub(crate) fn message(&self, key: Bytes, values: Values<'_>) -> Result<KeyValue, ReadError> {
+        Ok(KeyValue { key, value: values.copy(self.value)?, ..self.numbers() })
+    }
+
+    /// The same without key and value.
+    fn numbers(&self) -> KeyValue {
         KeyValue {
-            key,
+            key: Bytes::new(),
             create_revision: self.created.field(),
             mod_revision: self.modified.field(),
             version: i64::try_from(self.version).unwrap_or(i64::MAX),
-            value: Bytes::copy_from_slice(self.value),
+            value: Bytes::new(),
             lease: self.lease.map_or(0, Into::into),
         }
     }
@@ -186,7 +204,7 @@ impl Version<'_> {
     /// The length of [`Self::message`] as a field of a response, without a copy of key and value.
     fn response_bytes(&self, key: &[u8]) -> usize {
         let field = |length: usize| 1 + prost::length_delimiter_len(length) + length;
-        let numbers = Self { value: &[], ..*self }.message(Bytes::new());
+        let numbers = self.numbers();
         let lengths = [key.len(), self.value.len()].into_iter().filter(|length| *length > 0);
         field(prost::Message::encoded_len(&numbers) + lengths.map(field).sum::<usize>())
     }

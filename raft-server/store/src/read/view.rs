@@ -6,13 +6,18 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, KeyValue, Projection, RangeBounds, RangeRequest, RangeResult, Revision, Rules,
 };
-use rocksdb::{ReadOptions, Snapshot};
+use rocksdb::{ErrorKind, ReadOptions};
 
-use super::budget::Budget;
+use super::budget::{Budget, weight};
+use super::gaps::DELETED_KEYS_MAX;
 use super::selector::Selector;
 use crate::error::{OperationError, ReadError};
+use crate::format::engine::Snapshot;
 use crate::format::layout::{Head, NEWEST, Version};
-use crate::storage::{Cursor, Database, Family, Newest, Record, Versions, Written, version_at};
+use crate::format::value::Value;
+use crate::storage::{
+    Caching, Cursor, Database, Family, Newest, Record, Values, Versions, Written, version_at,
+};
 
 /// A state of the store: what is on disk (as of a snapshot), and what is staged above it. Reads of a
 /// past revision do not consider what is staged: the caller writes it before.
@@ -37,10 +42,15 @@ pub(crate) trait RangeVisitor {
         &mut self,
         key: &[u8],
         version: &Version<'_>,
+        values: Values<'_>,
     ) -> Result<ControlFlow<()>, OperationError>;
 }
 
 impl<'a> View<'a> {
+    pub(crate) fn values(&self) -> Values<'a> {
+        self.database.values(Caching::Fills)
+    }
+
     /// The newest version of one key.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
         match self.staged.get(key) {
@@ -52,7 +62,7 @@ impl<'a> View<'a> {
     /// The same without its value, which may be long and on the disk.
     pub(crate) fn head(&self, key: &[u8]) -> Result<Option<Head>, ReadError> {
         if let Some(change) = self.staged.get(key) {
-            return Ok(change.version().map(|version| version.head()));
+            return Ok(change.stored().map(|version| version.head()));
         }
         if self.snapshot.is_none()
             && let Some(head) = self.database.recent().head(key)
@@ -69,7 +79,7 @@ impl<'a> View<'a> {
         revision: Option<Revision>,
     ) -> Result<Option<Record<'a>>, ReadError> {
         if let Some(revision) = revision {
-            let (db, family) = (self.database.db(), self.database.family(Family::Versions));
+            let (db, family) = (self.database.db(), &self.database.family(Family::Versions));
             return version_at(db, family, read_options(self.snapshot), key, revision);
         }
         if self.snapshot.is_none()
@@ -81,7 +91,7 @@ impl<'a> View<'a> {
     }
 
     fn newest_in_database(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
-        let (db, family) = (self.database.db(), self.database.family(Family::Versions));
+        let (db, family) = (self.database.db(), &self.database.family(Family::Versions));
         let record = if self.snapshot.is_none() {
             db.get_pinned_cf_opt(family, key, self.database.newest())
         } else {
@@ -105,7 +115,7 @@ impl<'a> View<'a> {
         }
         let past = self.get_on_disk(newest.key, Some(revision))?;
         if let Some(past) = &past {
-            *read_bytes += past.version()?.value.len() as u64;
+            *read_bytes += past.version()?.value.record_bytes() as u64;
         }
         Ok(past)
     }
@@ -138,7 +148,7 @@ impl<'a> View<'a> {
                 Some(_) => self.get_on_disk(key, revision)?,
             };
             if let Some(record) = record {
-                let _ = visitor.visit(key, &record.version()?)?;
+                let _ = visitor.visit(key, &record.version()?, self.values())?;
             }
             return Ok(());
         }
@@ -169,20 +179,52 @@ impl<'a> View<'a> {
         end: Option<&[u8]>,
         visitor: &mut dyn RangeVisitor,
     ) -> Result<(), OperationError> {
-        let mut options = self.bounded(end);
+        let (mut from, mut options) = (start.to_vec(), self.bounded(end));
+        // A deleted key is a tombstone and a version at least.
+        options.set_max_skippable_internal_keys(2 * DELETED_KEYS_MAX);
+        match self.scan_part(&mut from, end, options, visitor) {
+            Err(OperationError::Failed(ReadError::Io { source, .. }))
+                if source.kind() == ErrorKind::Incomplete => {}
+            ended => return ended.map(drop),
+        }
+        for gap in self.database.gaps(&from, end, self.database.state(self.snapshot)?.revision)? {
+            // Staged keys may be in the gap.
+            let flow = self.scan_part(
+                &mut from,
+                gap.end.as_deref(),
+                self.bounded(Some(&gap.start)),
+                visitor,
+            )?;
+            let Some(next) = gap.end.filter(|_| flow.is_continue()) else { return Ok(()) };
+            from = next.to_vec();
+        }
+        self.scan_part(&mut from, end, self.bounded(end), visitor).map(drop)
+    }
+
+    /// Visits the staged keys before `end`, and those on disk that `options` permit. `from` moves past each visited key.
+    fn scan_part(
+        &self,
+        from: &mut Vec<u8>,
+        end: Option<&[u8]>,
+        mut options: ReadOptions,
+        visitor: &mut dyn RangeVisitor,
+    ) -> Result<ControlFlow<()>, OperationError> {
         options.set_timestamp(NEWEST);
-        let family = self.database.family(Family::Versions);
+        let family = &self.database.family(Family::Versions);
         let disk = self.database.db().raw_iterator_cf_opt(family, options);
         let mut cursor = Cursor::new(disk, self.staged, end);
-        cursor.seek(start)?;
+        cursor.seek(from)?;
         while let Some((key, version)) = cursor.get()? {
             visitor.examine()?;
-            if visitor.visit(key, &version)?.is_break() {
-                break;
+            if visitor.visit(key, &version, self.values())?.is_break() {
+                return Ok(ControlFlow::Break(()));
             }
+            from.clear();
+            from.extend_from_slice(key);
+            from.push(0);
             cursor.next()?;
         }
-        Ok(())
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Looks at the newest version of each key, deleted ones included. If it is later than `revision`,
@@ -202,11 +244,15 @@ impl<'a> View<'a> {
             if newest.version.is_some() || newest.at > self.compact_revision {
                 visitor.examine()?;
                 let flow = if newest.at <= revision {
-                    newest.version.map(|version| visitor.visit(newest.key, &version)).transpose()?
+                    newest
+                        .version
+                        .map(|version| visitor.visit(newest.key, &version, self.values()))
+                        .transpose()?
                 } else {
                     visitor.examine()?;
                     let past = self.get_on_disk(newest.key, Some(revision))?;
-                    past.map(|past| visitor.visit(newest.key, &past.version()?)).transpose()?
+                    past.map(|past| visitor.visit(newest.key, &past.version()?, self.values()))
+                        .transpose()?
                 };
                 if flow.is_some_and(|flow| flow.is_break()) {
                     break;
@@ -219,7 +265,7 @@ impl<'a> View<'a> {
 
     /// All versions on disk of the keys before `end`.
     pub(crate) fn versions(&self, end: Option<&[u8]>) -> Versions<'a> {
-        let family = self.database.family(Family::Versions);
+        let family = &self.database.family(Family::Versions);
         Versions::new(self.database.db(), family, self.bounded(end))
     }
 
@@ -227,7 +273,7 @@ impl<'a> View<'a> {
     pub(crate) fn versions_once(&self, end: Option<&[u8]>) -> Versions<'a> {
         let mut options = self.bounded(end);
         options.fill_cache(false);
-        Versions::new(self.database.db(), self.database.family(Family::Versions), options)
+        Versions::new(self.database.db(), &self.database.family(Family::Versions), options)
     }
 
     fn bounded(&self, end: Option<&[u8]>) -> ReadOptions {
@@ -253,6 +299,7 @@ where
         &mut self,
         key: &[u8],
         version: &Version<'_>,
+        _: Values<'_>,
     ) -> Result<ControlFlow<()>, OperationError> {
         self.1(key, version, self.0)
     }
@@ -263,10 +310,11 @@ pub(crate) fn one_key(
     request: &RangeRequest,
     key: &[u8],
     record: Option<Record<'_>>,
+    values: Values<'_>,
 ) -> Result<RangeResult, OperationError> {
     let mut collector = Collector::new(request, None);
     if let Some(record) = record {
-        let _ = collector.visit(key, &record.version()?)?;
+        let _ = collector.visit(key, &record.version()?, values)?;
     }
     Ok(collector.finish())
 }
@@ -318,8 +366,18 @@ impl<'a> Collector<'a> {
 }
 
 impl Selector for Collector<'static> {
-    fn offer(&mut self, key: &[u8], version: &Version<'_>) -> ControlFlow<()> {
-        self.visit(key, version).expect("only a budget refuses a key, and a read has none")
+    fn offer(
+        &mut self,
+        key: &[u8],
+        version: &Version<'_>,
+        values: Values<'_>,
+    ) -> Result<ControlFlow<()>, ReadError> {
+        self.visit(key, version, values).map_err(|error| match error {
+            OperationError::Failed(error) => error,
+            OperationError::Refused(_) => {
+                unreachable!("only a budget refuses a key, and a read has none")
+            }
+        })
     }
 
     fn only_counts(&self) -> bool {
@@ -343,39 +401,46 @@ impl RangeVisitor for Collector<'_> {
         &mut self,
         key: &[u8],
         version: &Version<'_>,
+        values: Values<'_>,
     ) -> Result<ControlFlow<()>, OperationError> {
         let value = match self.projection {
             Projection::KeysAndValues => version.value,
-            Projection::KeysOnly => &[],
+            Projection::KeysOnly => Value::EMPTY,
             Projection::CountOnly => {
                 self.count += 1;
                 return Ok(ControlFlow::Continue(()));
             }
         };
-        let bytes = self.bytes + Rules::weight(key, value);
+        let bytes = self.bytes + weight(key, value.len());
         if self.count >= self.limit || (self.count > 0 && bytes > self.bounds.bytes_max) {
             self.result.more = true;
             return Ok(ControlFlow::Break(()));
         }
         if let Some(budget) = &mut self.budget {
-            budget.charge_output(key, value)?;
+            budget.charge_output(key, value.len())?;
         }
         self.count += 1;
         self.bytes = bytes;
-        self.result
-            .kvs
-            .push(key_value(&Version { value, ..*version }, Bytes::copy_from_slice(key)));
+        self.result.kvs.push(key_value(
+            &Version { value, ..*version },
+            Bytes::copy_from_slice(key),
+            values,
+        )?);
         Ok(ControlFlow::Continue(()))
     }
 }
 
 /// A version as it is returned to callers.
-pub(crate) fn key_value(version: &Version<'_>, key: Bytes) -> KeyValue {
-    KeyValue {
+pub(crate) fn key_value(
+    version: &Version<'_>,
+    key: Bytes,
+    values: Values<'_>,
+) -> Result<KeyValue, ReadError> {
+    Ok(KeyValue {
         key,
-        value: Bytes::copy_from_slice(version.value),
+        value: values.copy(version.value)?,
         create_revision: version.created,
         mod_revision: version.modified,
         version: version.version,
-    }
+    })
 }

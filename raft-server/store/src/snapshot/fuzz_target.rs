@@ -47,8 +47,14 @@ pub(crate) fn samples() -> Vec<Vec<u8>> {
     let mut versions = Vec::new();
     for at in [3, 5] {
         let (modified, mut record) = (Revision(at), Vec::new());
-        Version { created: Revision(3), modified, version: at, lease: None, value: b"value" }
-            .encode(&mut record);
+        Version {
+            created: Revision(3),
+            modified,
+            version: at,
+            lease: None,
+            value: crate::format::value::Value::Inline(b"value"),
+        }
+        .encode(&mut record);
         Writer::record(&version_key::encode(b"key", modified), &record, &mut versions);
     }
     let (mut sessions, mut record) = (Vec::new(), Vec::new());

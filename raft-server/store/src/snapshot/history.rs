@@ -7,14 +7,15 @@
 use std::ops::Range;
 
 use raft_server_protocol::commands::Revision;
-use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
+use rocksdb::{DBRawIteratorWithThreadMode, ReadOptions};
 
 use super::format::FRAME_BYTES;
 use super::records::Records;
 use super::version_key;
 use crate::error::ReadError;
+use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout;
-use crate::storage::{Versions, Written, version_at};
+use crate::storage::{Caching, Values, Versions, Written, version_at};
 
 /// Where the next version is.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,8 +33,8 @@ impl Place {
 
 /// The versions in a checkpoint that are part of the captured state.
 pub(super) struct History<'a> {
-    checkpoint: &'a DB,
-    family: &'a ColumnFamily,
+    checkpoint: &'a Db,
+    family: &'a ColumnFamily<'a>,
     /// What was superseded or deleted at this revision or before is not part of the state: nodes remove
     /// it at different times.
     compact_revision: Revision,
@@ -44,8 +45,8 @@ type Filled = Option<Place>;
 
 impl<'a> History<'a> {
     pub(super) const fn new(
-        checkpoint: &'a DB,
-        family: &'a ColumnFamily,
+        checkpoint: &'a Db,
+        family: &'a ColumnFamily<'a>,
         compact_revision: Revision,
     ) -> Self {
         Self { checkpoint, family, compact_revision }
@@ -66,7 +67,7 @@ impl<'a> History<'a> {
             }
         }
         let mut recent = Recent::default();
-        while recent.collect(&mut versions, self.compact_revision)? {
+        while recent.collect(&mut versions, self.values(), self.compact_revision)? {
             let filled = if recent.is_complete {
                 recent.append_to(frame)?
             } else {
@@ -81,13 +82,17 @@ impl<'a> History<'a> {
         Ok(None)
     }
 
+    const fn values(&self) -> Values<'a> {
+        Values { db: self.checkpoint, caching: Caching::Once }
+    }
+
     /// Appends all versions of a key.
     fn append_all(&self, key: &[u8], frame: &mut Records) -> Result<Filled, ReadError> {
         let first =
             version_at(self.checkpoint, self.family, uncached(), key, self.compact_revision)?;
         if let Some(first) = first {
             let (version, mut record) = (first.version()?, Vec::new());
-            version.encode(&mut record);
+            self.values().encode(&version, &mut record)?;
             let filled = append(key, version.modified, &record, frame)?;
             if filled.is_some() {
                 return Ok(filled);
@@ -112,8 +117,12 @@ impl<'a> History<'a> {
         let mut versions = self.checkpoint.raw_iterator_cf_opt(self.family, options);
         versions.seek_for_prev(key);
         while let Some((key, record)) = versions.item() {
-            let Written { key, at, .. } = Written::decode(key, record, None)?;
-            let filled = append(key, at, record, frame)?;
+            let Written { key, at, version, .. } = Written::decode(key, record, None)?;
+            let mut record = Vec::new();
+            if let Some(version) = version {
+                self.values().encode(&version, &mut record)?;
+            }
+            let filled = append(key, at, &record, frame)?;
             if filled.is_some() {
                 return Ok(filled);
             }
@@ -138,6 +147,7 @@ impl Recent {
     fn collect(
         &mut self,
         versions: &mut Versions<'_>,
+        values: Values<'_>,
         compact_revision: Revision,
     ) -> Result<bool, ReadError> {
         self.versions.clear();
@@ -154,7 +164,7 @@ impl Recent {
             }
             let start = self.records.len();
             if let Some(version) = &written.version {
-                version.encode(&mut self.records);
+                values.encode(version, &mut self.records)?;
             }
             self.versions.push((written.at, start..self.records.len()));
             let bytes =
@@ -214,7 +224,7 @@ pub(super) fn uncached() -> ReadOptions {
 }
 
 /// Checks that an iterator ended at its last record, and not at a failure.
-pub(super) fn check(records: &DBRawIteratorWithThreadMode<'_, DB>) -> Result<(), ReadError> {
+pub(super) fn check(records: &DBRawIteratorWithThreadMode<'_, Db>) -> Result<(), ReadError> {
     records.status().map_err(failure)
 }
 
@@ -226,6 +236,7 @@ fn failure(source: rocksdb::Error) -> ReadError {
 mod tests {
     use super::layout::Version;
     use super::*;
+    use crate::format::value::Value;
 
     /// Otherwise nodes that sweep at different times capture different bytes at the same entry.
     #[test]
@@ -235,7 +246,7 @@ mod tests {
             modified: Revision(1),
             version: 1,
             lease: None,
-            value: b"v",
+            value: Value::Inline(b"v"),
         };
         let is_kept = |at, superseded: Option<u64>, version| {
             let superseded = superseded.map(Revision);

@@ -4,13 +4,15 @@ use std::fmt;
 use std::path::Path;
 
 use raft_core::ports::{SnapshotSource, StorageFailure};
-use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options};
+use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, Options};
+use rustix::process::{Resource, getrlimit};
 
 use super::format::{Counts, Header, Section, kind_of};
 use super::history::{self, History, Place};
 use super::records::Records;
 use super::writer::Writer;
 use crate::error::ReadError;
+use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::record_keys;
 use crate::format::record_keys::{CHANGES, TABLES};
@@ -18,7 +20,9 @@ use crate::storage::{Database, Family, OwnedDirectory, tuning};
 
 /// Memory for blocks of the checkpoint. Each block is read once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
-const OPEN_FILES_MAX: i32 = 64;
+/// Values are read in the order of their keys, and so from all their files in turn.
+/// It takes a sixteenth of what the process may open, within these bounds.
+const OPEN_FILES: (i32, i32) = (64, 1024);
 const VERIFIED_BYTES: usize = 512 << 10;
 
 /// A checkpoint of the database, read in the order of the format. Its memory is bounded by two
@@ -28,6 +32,8 @@ const VERIFIED_BYTES: usize = 512 << 10;
 /// Between two reads it keeps a key, not an iterator: an iterator would borrow the database.
 pub(crate) struct CapturedState {
     header: Header,
+    /// Whether it has the column family of values.
+    has_values: bool,
     position: Position,
     writer: Writer,
     counts: Counts,
@@ -36,7 +42,7 @@ pub(crate) struct CapturedState {
     taken: usize,
     /// Opened by the first read. Fields drop in the order of their declaration: it is closed before
     /// its directory is removed.
-    checkpoint: Option<DB>,
+    checkpoint: Option<Db>,
     directory: OwnedDirectory,
 }
 
@@ -71,6 +77,7 @@ impl CapturedState {
     ) -> Result<Self, ReadError> {
         database.checkpoint(directory.path())?;
         Ok(Self {
+            has_values: database.value_numbers().is_enabled(),
             header,
             position: Position::Header,
             writer: Writer::default(),
@@ -113,7 +120,7 @@ impl CapturedState {
         self.taken = 0;
         match &self.position {
             Position::Header => {
-                let checkpoint = open(&self.directory)?;
+                let checkpoint = open(&self.directory, self.has_values)?;
                 check_state(&checkpoint, &self.header.state)?;
                 self.checkpoint = Some(checkpoint);
                 self.writer.header(&self.header, &mut self.encoded);
@@ -141,7 +148,7 @@ impl CapturedState {
     /// The versions of the next frame, and the position after them.
     fn versions(&self, next: &Place) -> Result<(Records, Position), ReadError> {
         let (checkpoint, family) = self.family(Family::Versions);
-        let history = History::new(checkpoint, family, self.header.state.compact_revision);
+        let history = History::new(checkpoint, &family, self.header.state.compact_revision);
         let mut records = Records::new(Section::Versions);
         let position = match history.append(next, &mut records)? {
             Some(next) => Position::Versions(next),
@@ -159,7 +166,7 @@ impl CapturedState {
                 let first = record_keys::change(self.header.state.compact_revision, 0).to_vec();
                 let next =
                     self.header.is_upgraded.then_some(Position::Records(Section::Changes, first));
-                (checkpoint.raw_iterator_cf_opt(sessions, options), next)
+                (checkpoint.raw_iterator_cf_opt(&sessions, options), next)
             }
             Section::Changes => {
                 options.set_iterate_upper_bound(CHANGES[1]);
@@ -193,7 +200,7 @@ impl CapturedState {
         }
     }
 
-    fn family(&self, family: Family) -> (&DB, &ColumnFamily) {
+    fn family(&self, family: Family) -> (&Db, ColumnFamily<'_>) {
         let checkpoint = self.checkpoint.as_ref().expect("the header opens the checkpoint");
         let handle = checkpoint.cf_handle(family.name());
         (checkpoint, handle.expect("every column family was opened with the checkpoint"))
@@ -220,9 +227,10 @@ impl SnapshotSource for CapturedState {
     }
 }
 
-fn open(directory: &OwnedDirectory) -> Result<DB, ReadError> {
+fn open(directory: &OwnedDirectory, has_values: bool) -> Result<Db, ReadError> {
     let mut options = Options::default();
-    options.set_max_open_files(OPEN_FILES_MAX);
+    let files = getrlimit(Resource::Nofile).current.and_then(|it| i32::try_from(it / 16).ok());
+    options.set_max_open_files(files.unwrap_or(i32::MAX).clamp(OPEN_FILES.0, OPEN_FILES.1));
     options.set_max_file_opening_threads(1);
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
@@ -232,16 +240,17 @@ fn open(directory: &OwnedDirectory) -> Result<DB, ReadError> {
         (Family::Versions.name(), tuning::versions_options()),
         (Family::Sessions.name(), Options::default()),
     ];
-    let families = families.map(|(name, mut options)| {
+    let values = has_values.then(|| (Family::Values.name(), Options::default()));
+    let families = families.into_iter().chain(values).map(|(name, mut options)| {
         options.set_block_based_table_factory(&table);
         ColumnFamilyDescriptor::new(name, options)
     });
-    DB::open_cf_descriptors_read_only(&options, directory.path(), families, false)
+    Db::open_cf_descriptors_read_only(&options, directory.path(), families, false)
         .map_err(|source| ReadError::io("opening a checkpoint", source))
 }
 
 /// The state record is of the captured entry, so all other records are.
-fn check_state(checkpoint: &DB, expected: &State) -> Result<(), ReadError> {
+fn check_state(checkpoint: &Db, expected: &State) -> Result<(), ReadError> {
     let record = checkpoint
         .get_pinned(STATE_KEY)
         .map_err(|source| ReadError::io("reading the state record of a checkpoint", source))?;

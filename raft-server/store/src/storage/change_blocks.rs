@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_server_protocol::commands::Revision;
@@ -22,8 +23,17 @@ const SORTED_SHARE: usize = 8;
 const KEPT_BYTES_MAX: usize = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 
 /// The blocks of one database.
-#[derive(Default, Debug)]
-pub(crate) struct ChangeBlocks(Mutex<Kept>);
+#[derive(Debug)]
+pub(crate) struct ChangeBlocks {
+    kept: Mutex<Kept>,
+    bytes_max: AtomicUsize,
+}
+
+impl Default for ChangeBlocks {
+    fn default() -> Self {
+        Self { kept: Mutex::default(), bytes_max: KEPT_BYTES_MAX.into() }
+    }
+}
 
 #[derive(Default, Debug)]
 struct Kept {
@@ -67,9 +77,14 @@ impl ChangeBlocks {
             next.map_or(up_to, |(first, _)| first.previous().min(up_to))
         };
         let block = Arc::new(ChangeBlock::read(|visit| read(up_to, visit))?);
-        let evicted = self.kept().insert(from, &block);
+        let evicted = self.kept().insert(from, &block, self.bytes_max.load(Ordering::Relaxed));
         drop(evicted);
         Ok(block)
+    }
+
+    /// Lowers the memory of the blocks, from the next one on.
+    pub(super) fn limit(&self, bytes_max: usize) {
+        self.bytes_max.fetch_min(bytes_max, Ordering::Relaxed);
     }
 
     /// Whether a block with this revision is in memory.
@@ -90,7 +105,7 @@ impl ChangeBlocks {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -105,9 +120,14 @@ impl Kept {
     }
 
     /// Returns the blocks that it has replaced.
-    fn insert(&mut self, first: Revision, block: &Arc<ChangeBlock>) -> Vec<Arc<ChangeBlock>> {
+    fn insert(
+        &mut self,
+        first: Revision,
+        block: &Arc<ChangeBlock>,
+        bytes_max: usize,
+    ) -> Vec<Arc<ChangeBlock>> {
         let mut evicted = Vec::from_iter(self.remove(first));
-        while self.bytes > KEPT_BYTES_MAX
+        while self.bytes > bytes_max
             && let Some((_, &oldest)) = self.by_use.first_key_value()
         {
             evicted.extend(self.remove(oldest));

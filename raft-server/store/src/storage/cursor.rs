@@ -5,15 +5,16 @@ use std::iter::Peekable;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use rocksdb::{DB, DBRawIteratorWithThreadMode};
+use rocksdb::DBRawIteratorWithThreadMode;
 
 use super::staged::{Change, Newest};
 use crate::error::ReadError;
+use crate::format::engine::Db;
 use crate::format::layout::Version;
 
 /// A position among the newest versions.
 pub(crate) struct Cursor<'a> {
-    disk: DBRawIteratorWithThreadMode<'a, DB>,
+    disk: DBRawIteratorWithThreadMode<'a, Db>,
     newest: &'a Newest,
     staged: Peekable<btree_map::Range<'a, Bytes, Change>>,
     /// Staged records at or above this key are outside the range. RocksDB bounds those on disk.
@@ -34,7 +35,7 @@ enum Position {
 impl<'a> Cursor<'a> {
     /// A cursor over an iterator that ends before `end`. It has no position before a seek.
     pub(crate) fn new(
-        disk: DBRawIteratorWithThreadMode<'a, DB>,
+        disk: DBRawIteratorWithThreadMode<'a, Db>,
         newest: &'a Newest,
         end: Option<&'a [u8]>,
     ) -> Self {

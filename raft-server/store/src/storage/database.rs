@@ -10,23 +10,27 @@ use raft_server_protocol::commands::Revision;
 use raft_storage::remove_incomplete_writes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, DEFAULT_COLUMN_FAMILY_NAME,
+    BottommostLevelCompaction, ColumnFamilyDescriptor, CompactOptions, DEFAULT_COLUMN_FAMILY_NAME,
     FlushOptions, LiveFile, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
 use super::change_blocks::ChangeBlocks;
 use super::directory::OwnedDirectory;
 use super::holds::{Hold, Holds};
+use super::memory::Memory;
 use super::open_files::OpenFiles;
 use super::recent::RecentVersions;
 use super::staged::Newest;
 use super::sweep_state::SweepState;
 use super::tally::Tallies;
-use super::tuning::{column_families, database_options};
+use super::tuning::{column_families, database_options, values_options};
+use super::values::{Caching, OmittedValues, ValueNumbers, Values};
 use crate::error::{OpenError, ReadError};
+use crate::format::engine::{ColumnFamily, Db, Snapshot};
 use crate::format::layout::{NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use crate::format::record_keys::CHANGES;
 use crate::format::total::COMPLETE_KEY;
+use crate::format::value::VALUES;
 use crate::format::{layout, record_keys};
 use crate::options::KvOptions;
 use crate::tables::table_set::Tables;
@@ -36,6 +40,8 @@ use crate::tables::table_set::Tables;
 pub(crate) enum Family {
     Versions,
     Sessions,
+    /// Only a store of format 5 has it.
+    Values,
 }
 
 impl Family {
@@ -44,6 +50,7 @@ impl Family {
         match self {
             Self::Versions => VERSIONS,
             Self::Sessions => SESSIONS,
+            Self::Values => VALUES,
         }
     }
 }
@@ -84,11 +91,13 @@ pub(crate) struct Database {
     skipped_to: AtomicU64,
     /// Whether a command of version 3 is written.
     is_upgraded: AtomicBool,
-    recent: RecentVersions,
+    memory: Memory,
+    value_numbers: ValueNumbers,
+    omitted_values: OmittedValues,
+    families: RwLock<()>,
     tables: RwLock<Tables>,
     has_changed_tables: AtomicBool,
     holds: Holds,
-    change_blocks: ChangeBlocks,
     tallies: Tallies,
 }
 
@@ -102,7 +111,16 @@ impl Database {
         if path.exists() {
             remove_incomplete_writes(path)?;
         }
-        let db = DB::open_cf_descriptors(&database_options(), path, column_families(options))
+        let (memory, omitted_values) = (Memory::new(options), OmittedValues::default());
+        let (options, mut families) = (database_options(options), column_families(&memory));
+        // If the list cannot be read, the opening reports why.
+        if Db::list_cf(&options, path).is_ok_and(|names| names.iter().any(|it| it == VALUES)) {
+            families.push(ColumnFamilyDescriptor::new(
+                VALUES,
+                values_options(&memory, &omitted_values),
+            ));
+        }
+        let db = Db::open_cf_descriptors(&options, path, families)
             .map_err(|source| open_error(path, source))?;
         let mut newest = ReadOptions::default();
         newest.set_timestamp(NEWEST);
@@ -129,11 +147,13 @@ impl Database {
             flushed_bytes: AtomicU64::new(0),
             skipped_to: AtomicU64::new(0),
             is_upgraded: AtomicBool::new(false),
-            recent: RecentVersions::new(options.block_cache_bytes / 2),
+            memory,
+            value_numbers: ValueNumbers::default(),
+            omitted_values,
+            families: RwLock::default(),
             tables: RwLock::default(),
             has_changed_tables: AtomicBool::new(false),
             holds: Holds::default(),
-            change_blocks: ChangeBlocks::default(),
             tallies: Tallies::default(),
         };
         let state = database
@@ -146,6 +166,7 @@ impl Database {
     /// Publishes the recovered state. It is made durable first: a crash must not undo a compaction
     /// whose versions are swept.
     fn publish(&self, state: State) -> Result<State, ReadError> {
+        self.value_numbers.load(&self.db)?;
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
         self.flush()?;
         self.holds.release_before(state.compact_revision);
@@ -237,7 +258,42 @@ impl Database {
     }
 
     pub(crate) const fn recent(&self) -> &RecentVersions {
-        &self.recent
+        &self.memory.recent
+    }
+
+    pub(crate) const fn memory(&self) -> &Memory {
+        &self.memory
+    }
+
+    /// Must be held around all that may flush, also a compaction. A flush that missed a new family would not be atomic.
+    pub(crate) fn same_families(&self) -> RwLockReadGuard<'_, ()> {
+        self.families.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether [`Database::add_values`] would have an effect now.
+    pub(crate) fn can_add_values(&self) -> bool {
+        !self.value_numbers.is_enabled() && self.families.try_write().is_ok()
+    }
+
+    /// Keeps large values apart from now on, unless a flush may be in progress. Release 0.1.2 cannot open the database
+    /// afterwards.
+    pub(crate) fn add_values(&self) -> Result<(), ReadError> {
+        let Ok(_no_flush) = self.families.try_write() else { return Ok(()) };
+        let added = self.db.add_family(VALUES, values_options(&self.memory, &self.omitted_values));
+        added.map_err(|source| ReadError::io("adding the column family of values", source))?;
+        self.value_numbers.load(&self.db)
+    }
+
+    pub(crate) fn values(&self, caching: Caching) -> Values<'_> {
+        Values { db: &self.db, caching }
+    }
+
+    pub(crate) const fn value_numbers(&self) -> &ValueNumbers {
+        &self.value_numbers
+    }
+
+    pub(crate) const fn omitted_values(&self) -> &OmittedValues {
+        &self.omitted_values
     }
 
     pub(crate) const fn holds(&self) -> &Holds {
@@ -249,7 +305,7 @@ impl Database {
     }
 
     pub(crate) const fn change_blocks(&self) -> &ChangeBlocks {
-        &self.change_blocks
+        &self.memory.change_blocks
     }
 
     /// The last revision that a command has skipped since the database was opened.
@@ -275,7 +331,7 @@ impl Database {
     }
 
     /// The database itself.
-    pub(crate) fn db(&self) -> &DB {
+    pub(crate) fn db(&self) -> &Db {
         &self.db
     }
 
@@ -290,15 +346,12 @@ impl Database {
     }
 
     /// A column family's handle.
-    pub(crate) fn family(&self, family: Family) -> &ColumnFamily {
+    pub(crate) fn family(&self, family: Family) -> ColumnFamily<'_> {
         self.db.cf_handle(family.name()).expect("every column family was opened with the database")
     }
 
     /// The state record, as of a snapshot.
-    pub(crate) fn state(
-        &self,
-        snapshot: Option<&rocksdb::Snapshot<'_>>,
-    ) -> Result<State, ReadError> {
+    pub(crate) fn state(&self, snapshot: Option<&Snapshot<'_>>) -> Result<State, ReadError> {
         let record = match snapshot {
             Some(snapshot) => snapshot.get_pinned(STATE_KEY),
             None => self.db.get_pinned(STATE_KEY),
@@ -310,7 +363,7 @@ impl Database {
     }
 
     /// A snapshot with its state. No sweep removes what it can read while the hold exists.
-    pub(crate) fn held_snapshot(&self) -> Result<(rocksdb::Snapshot<'_>, State, Hold), ReadError> {
+    pub(crate) fn held_snapshot(&self) -> Result<(Snapshot<'_>, State, Hold), ReadError> {
         loop {
             let snapshot = self.db.snapshot();
             let state = self.state(Some(&snapshot))?;
@@ -330,7 +383,7 @@ impl Database {
     ) -> Result<(), rocksdb::Error> {
         let revision = state.revision.get();
         self.writing.store(revision, Ordering::Release);
-        self.recent.write(changes, || self.buffer(batch))?;
+        self.memory.recent.write(changes, || self.buffer(batch))?;
         self.written.store(revision, Ordering::Release);
         self.publish_counts(state);
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
@@ -394,6 +447,7 @@ impl Database {
         self.flush()?;
         if self.is_upgraded() {
             let end = record_keys::change(compact_revision, 0);
+            let _same_families = self.same_families();
             self.db.compact_range(Some(CHANGES[0]), Some(&end[..]));
         }
         self.raise_swept(compact_revision)
@@ -418,7 +472,8 @@ impl Database {
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-        let versions = self.family(Family::Versions);
+        let versions = &self.family(Family::Versions);
+        let _same_families = self.same_families();
         self.db.compact_range_cf_opt(versions, Some(start), end, &options);
     }
 
@@ -443,18 +498,19 @@ impl Database {
 
     /// A numeric property of one column family; 0 if RocksDB does not return it.
     pub(crate) fn property(&self, family: &str, name: &str) -> u64 {
-        let family = self.db.cf_handle(family).expect("opened with the database");
+        let Some(family) = &self.db.cf_handle(family) else { return 0 };
         self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0)
     }
 
     /// Writes everything before this call to table files, and makes it durable.
     pub(crate) fn flush(&self) -> Result<(), ReadError> {
+        let _same_families = self.same_families();
         let applied = self.written_applied.load(Ordering::Acquire);
         let bytes = self.batch_bytes.load(Ordering::Acquire);
-        let names = [DEFAULT_COLUMN_FAMILY_NAME, VERSIONS, SESSIONS];
-        let families = names.map(|name| self.db.cf_handle(name).expect("opened with the database"));
+        let names = [DEFAULT_COLUMN_FAMILY_NAME, VERSIONS, SESSIONS, VALUES];
+        let families = names.map(|name| self.db.cf_handle(name));
         self.db
-            .flush_cfs_opt(&families.each_ref(), &FlushOptions::default())
+            .flush_cfs_opt(&Vec::from_iter(families.iter().flatten()), &FlushOptions::default())
             .map_err(|source| ReadError::io("writing table files", source))?;
         self.durable_applied.fetch_max(applied, Ordering::AcqRel);
         self.flushed_bytes.fetch_max(bytes, Ordering::AcqRel);
@@ -469,7 +525,7 @@ impl Database {
 
     /// RocksDB may drop the versions that were superseded before this revision.
     pub(crate) fn horizon(&self) -> Result<Revision, ReadError> {
-        let horizon = self.db.get_full_history_ts_low(self.family(Family::Versions));
+        let horizon = self.db.get_full_history_ts_low(&self.family(Family::Versions));
         let horizon = horizon.map_err(|source| ReadError::io("reading the horizon", source))?;
         // It is empty until it is set.
         Ok(layout::revision_of(&horizon).unwrap_or_default())
@@ -479,7 +535,7 @@ impl Database {
     /// revision after [`Database::swept`]. RocksDB persists it.
     pub(crate) fn raise_horizon(&self, horizon: Revision) -> Result<(), ReadError> {
         let failure = |source| ReadError::io("releasing superseded versions", source);
-        let versions = self.family(Family::Versions);
+        let versions = &self.family(Family::Versions);
         if horizon <= self.horizon()? {
             return Ok(());
         }

@@ -56,9 +56,9 @@ impl StoreDirectory {
         Ok((this, database))
     }
 
-    /// States the format of an upgraded store.
-    pub(crate) fn upgrade(&self, identity: &Identity) -> Result<(), OpenError> {
-        identity::upgrade(&self.path, identity)
+    /// Raises the format of the store.
+    pub(crate) fn upgrade(&self, identity: &Identity, format: u32) -> Result<(), OpenError> {
+        identity::upgrade(&self.path, identity, format)
     }
 
     /// A directory for a captured state, which does not exist yet. It is removed when dropped.

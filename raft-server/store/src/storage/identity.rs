@@ -9,8 +9,10 @@ use crate::error::OpenError;
 
 /// The first word of the identity file.
 const KIND: &str = "raft-kv";
-/// The layout of an upgraded store.
-pub(crate) const FORMAT: u32 = 4;
+/// The layout of a store that keeps large values apart.
+pub(crate) const FORMAT: u32 = 5;
+/// The layout of any other upgraded store.
+pub(crate) const UPGRADED_FORMAT: u32 = 4;
 /// The layout until then, which release 0.1.0 reads.
 const FIRST_FORMAT: u32 = 3;
 /// The directory of the first database.
@@ -46,8 +48,8 @@ pub(crate) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLo
 pub(crate) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenError> {
     let file = file(directory);
     let found = match file.read() {
-        Err(DirectoryError::OlderFormat { found: FIRST_FORMAT, .. }) => {
-            IdentityFile::new(directory, KIND, FIRST_FORMAT).read()
+        Err(DirectoryError::OlderFormat { found: found @ FIRST_FORMAT.., .. }) => {
+            IdentityFile::new(directory, KIND, found).read()
         }
         found => found,
     };
@@ -60,9 +62,13 @@ pub(crate) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenE
     }
 }
 
-/// States the format of an upgraded store, before its first record is written: earlier releases would misread it.
-pub(crate) fn upgrade(directory: &Path, identity: &Identity) -> Result<(), OpenError> {
-    Ok(file(directory).write(identity, Stage::Ready)?)
+/// Raises the format, before the first record of that format is written: earlier releases would misread it.
+pub(crate) fn upgrade(directory: &Path, identity: &Identity, format: u32) -> Result<(), OpenError> {
+    let file = IdentityFile::new(directory, KIND, format);
+    if !matches!(file.read(), Err(DirectoryError::NewerFormat { .. })) {
+        file.write(identity, Stage::Ready)?;
+    }
+    Ok(())
 }
 
 fn file(directory: &Path) -> IdentityFile {

@@ -1,10 +1,11 @@
 //! Looks up the version that a key had at a revision.
 
 use raft_server_protocol::commands::Revision;
-use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ErrorKind, ReadOptions};
+use rocksdb::{DBPinnableSlice, ErrorKind, ReadOptions};
 
 use super::versions::Written;
 use crate::error::ReadError;
+use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout;
 use crate::format::layout::Version;
 
@@ -27,8 +28,8 @@ impl Record<'_> {
 
 /// The version of a key as of a revision that is not compacted.
 pub(crate) fn version_at<'a>(
-    db: &'a DB,
-    family: &ColumnFamily,
+    db: &'a Db,
+    family: &ColumnFamily<'_>,
     mut options: ReadOptions,
     key: &[u8],
     revision: Revision,

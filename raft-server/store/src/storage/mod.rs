@@ -7,6 +7,7 @@ mod directory;
 mod holds;
 pub(crate) mod identity;
 mod lookup;
+mod memory;
 mod open_files;
 mod operation_counts;
 pub(crate) mod recent;
@@ -17,6 +18,7 @@ mod sweep_order;
 mod sweep_state;
 mod tally;
 pub(crate) mod tuning;
+mod values;
 mod versions;
 
 pub(crate) use cursor::Cursor;
@@ -30,4 +32,5 @@ pub(crate) use staged::{Before, Change, EMPTY, KEPT_BYTES, NewVersion, Newest, O
 pub(crate) use sweep_order::Rank;
 pub(crate) use sweep_state::Bounds;
 pub(crate) use tally::{Span, Tally};
+pub(crate) use values::{Caching, PinnedValues, Values};
 pub(crate) use versions::{Versions, Written};

@@ -1,12 +1,14 @@
 //! An open RocksDB database with its directory, and the thread on which a replaced one is closed.
 
 use std::ops::Deref;
+use std::sync::OnceLock;
 
 use raft_storage::DeletedFiles;
-use rocksdb::DB;
+use rocksdb::Options;
 use tokio::runtime::Handle;
 
 use super::directory::OwnedDirectory;
+use crate::format::engine::Db;
 
 /// Closing a database waits for the disk. The last read of a replaced one may end in a task, on a thread that also drives
 /// Raft. It is closed on a blocking thread of that runtime then.
@@ -15,14 +17,26 @@ pub(super) struct OpenFiles(Option<Files>);
 /// Fields drop in the order of their declaration: the directory is removed, if it is replaced, and its lock released
 /// after the database is closed.
 struct Files {
-    db: DB,
+    db: Db,
+    /// Of the family that was added. They own its compaction filter, to which RocksDB keeps only a pointer.
+    added: OnceLock<Options>,
     _deleted: DeletedFiles,
     directory: OwnedDirectory,
 }
 
 impl OpenFiles {
-    pub(super) fn new(db: DB, directory: OwnedDirectory) -> Self {
-        Self(Some(Files { db, _deleted: DeletedFiles::watch(directory.path()), directory }))
+    pub(super) fn new(db: Db, directory: OwnedDirectory) -> Self {
+        Self(Some(Files {
+            db,
+            added: OnceLock::new(),
+            _deleted: DeletedFiles::watch(directory.path()),
+            directory,
+        }))
+    }
+
+    /// Adds the one column family that a database may lack.
+    pub(super) fn add_family(&self, name: &str, options: Options) -> Result<(), rocksdb::Error> {
+        self.create_cf(name, self.files().added.get_or_init(|| options))
     }
 
     pub(super) const fn directory(&self) -> &OwnedDirectory {
@@ -35,9 +49,9 @@ impl OpenFiles {
 }
 
 impl Deref for OpenFiles {
-    type Target = DB;
+    type Target = Db;
 
-    fn deref(&self) -> &DB {
+    fn deref(&self) -> &Db {
         &self.files().db
     }
 }

@@ -15,6 +15,7 @@ use rustc_hash::FxHashMap;
 
 use super::staged::Newest;
 use crate::format::layout::{Head, Version};
+use crate::format::value::Value;
 
 /// A key and a value that are longer together would displace many others. The record is kept without the value.
 const BYTES_MAX: usize = 8 << 10;
@@ -35,7 +36,7 @@ pub(crate) struct RecentVersions<S = RandomState> {
 }
 
 /// When the young generation is full, it replaces the old one. A hash in the young one hides that in the old one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Generations {
     young: Generation,
     old: Generation,
@@ -67,15 +68,22 @@ impl RecentVersions {
 
 impl<S: BuildHasher> RecentVersions<S> {
     fn with_hasher(bytes_max: usize, hasher: S) -> Self {
+        let recent = Self { hasher, generations: RwLock::default() };
+        recent.limit(bytes_max);
+        recent
+    }
+
+    /// Changes its size. If it has far more, it is emptied.
+    pub(super) fn limit(&self, bytes_max: usize) {
         let bytes = (bytes_max / 2).min(u32::MAX as usize);
         let index_bytes = bytes / INDEX_SHARE;
-        let generations = Generations {
-            young: Generation::default(),
-            old: Generation::default(),
-            bytes_max: bytes - index_bytes,
-            places_max: index_bytes / PLACE_BYTES,
-        };
-        Self { hasher, generations: RwLock::new(generations) }
+        let mut generations = self.generations.write().unwrap_or_else(PoisonError::into_inner);
+        let Generations { young, old, bytes_max, places_max } = &mut *generations;
+        (*bytes_max, *places_max) = (bytes - index_bytes, index_bytes / PLACE_BYTES);
+        // The young one hides outdated records of the old one, so it is never freed alone.
+        if young.bytes.len().max(old.bytes.len()) > 2 * *bytes_max {
+            (*young, *old) = Default::default();
+        }
     }
 
     /// The newest record of a key. Never waits: it finds nothing while a batch is written.
@@ -112,10 +120,12 @@ impl<S: BuildHasher> RecentVersions<S> {
         let mut record = Vec::new();
         for (key, change) in changes {
             let hash = self.hasher.hash_one(&key[..]);
-            match change.version().filter(|_| key.len() <= BYTES_MAX) {
+            match change.stored().filter(|_| key.len() <= BYTES_MAX) {
                 Some(mut version) => {
-                    let is_long = key.len() + version.value.len() > BYTES_MAX;
-                    let omitted = if is_long { std::mem::take(&mut version.value) } else { &[] };
+                    let is_long = version.value.reference().is_none()
+                        && key.len() + version.value.len() > BYTES_MAX;
+                    let omitted =
+                        if is_long { std::mem::take(&mut version.value) } else { Value::EMPTY };
                     let omitted_bytes = u32::try_from(omitted.len()).expect("an entry is shorter");
                     record.clear();
                     record.extend_from_slice(&omitted_bytes.to_ne_bytes());
@@ -139,15 +149,15 @@ impl Generations {
         if self.young.overwrite(hash, key, record) {
             return;
         }
-        if self.young.bytes.len() + bytes > self.bytes_max
-            || self.young.places.len() == self.places_max
+        if self.young.bytes.len() + bytes > self.bytes_max.min(self.young.bytes.capacity())
+            || self.young.places.len() >= self.places_max
         {
             std::mem::swap(&mut self.young, &mut self.old);
-            self.young.bytes.clear();
-            self.young.places.clear();
+            // Pages take memory only once they are written.
+            self.young = Generation::default();
+            self.young.bytes.reserve_exact(self.bytes_max);
+            self.young.places.reserve(self.old.places.len());
         }
-        // Pages take memory only once they are written.
-        self.young.bytes.reserve_exact(self.bytes_max - self.young.bytes.len());
         self.young.append(hash, key, record);
     }
 
@@ -243,7 +253,9 @@ mod tests {
                 write(&recent, &key, change(at, value_bytes));
                 newest.insert(key, value_bytes.map(|bytes| (Revision(at), bytes)));
                 for (key, expected) in &newest {
-                    let Some(Head { version, value_bytes }) = recent.head(key) else { continue };
+                    let Some(Head { version, value_bytes, .. }) = recent.head(key) else {
+                        continue;
+                    };
                     assert_eq!(Some((version.modified, value_bytes)), *expected, "seed {seed}");
                     let Some(record) = recent.get(key) else { continue };
                     let Version { modified, value, .. } = Version::decode(&record).unwrap();

@@ -71,7 +71,7 @@ fn build(database: &Database) -> Result<(), ReadError> {
     let [from, to] = layout::INDEXED_SESSIONS;
     let mut batch = WriteBatch::default();
     batch.delete_range(from, to);
-    let mut records = database.db().raw_iterator_cf(database.family(Family::Sessions));
+    let mut records = database.db().raw_iterator_cf(&database.family(Family::Sessions));
     records.seek_to_first();
     while let Some((key, record)) = records.item() {
         SessionRecord::decode(record)?;
@@ -109,7 +109,7 @@ mod tests {
     fn earlier_batch(database: &Database, session: u64, serial: u64, at: u64) -> WriteBatch {
         let (mut batch, mut record) = (WriteBatch::default(), Vec::new());
         SessionRecord { serial, used_at: LogIndex(at), output: b"output" }.encode(&mut record);
-        batch.put_cf(database.family(Family::Sessions), layout::session_key(session), &record);
+        batch.put_cf(&database.family(Family::Sessions), layout::session_key(session), &record);
         batch.put(STATE_KEY, state(at).encode());
         batch
     }
@@ -139,7 +139,7 @@ mod tests {
         database.write_restored(batch).unwrap();
         assert_eq!(sessions(&database), [(3, 1), (5, 0)], "the index is complete, and is read");
         let mut batch = earlier_batch(&database, 3, 2, 7);
-        batch.delete_cf(database.family(Family::Sessions), layout::session_key(5));
+        batch.delete_cf(&database.family(Family::Sessions), layout::session_key(5));
         database.write_restored(batch).unwrap();
         assert_eq!(sessions(&database), [(3, 2)]);
     }

@@ -1,5 +1,6 @@
 //! The current database, which a restore replaces.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::sync::watch;
@@ -15,12 +16,27 @@ pub(crate) struct SharedDatabase {
     changes: watch::Sender<()>,
     changes_of_tables: watch::Sender<()>,
     operations: Arc<Mutex<OperationCounts>>,
+    permits_values_apart: Arc<AtomicBool>,
 }
 
 impl SharedDatabase {
     pub(crate) fn new(database: Arc<Database>) -> Self {
-        let (changes, changes_of_tables, operations) = Default::default();
-        Self { current: Arc::new(RwLock::new(database)), changes, changes_of_tables, operations }
+        let (changes, changes_of_tables, operations, permits_values_apart) = Default::default();
+        Self {
+            current: Arc::new(RwLock::new(database)),
+            changes,
+            changes_of_tables,
+            operations,
+            permits_values_apart,
+        }
+    }
+
+    pub(crate) fn permit_values_apart(&self) {
+        self.permits_values_apart.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn permits_values_apart(&self) -> bool {
+        self.permits_values_apart.load(Ordering::Relaxed)
     }
 
     /// The counts of all databases so far.

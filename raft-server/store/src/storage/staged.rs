@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::num::NonZero;
 
 use bytes::Bytes;
 use raft_server_protocol::commands::Revision;
@@ -11,6 +12,7 @@ use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{Head, Version};
 use crate::format::sample::{self, Sample};
 use crate::format::total::Totals;
+use crate::format::value::{Reference, Value};
 
 /// Memory for records that is kept from one batch to the next.
 pub(crate) const KEPT_BYTES: usize = 64 << 10;
@@ -30,6 +32,8 @@ pub(crate) struct NewVersion {
     pub(crate) version: u64,
     pub(crate) lease: Option<LeaseId>,
     pub(crate) value: Bytes,
+    /// The number of the value, if it is kept apart.
+    pub(crate) number: Option<NonZero<u64>>,
 }
 
 impl NewVersion {
@@ -45,7 +49,12 @@ impl NewVersion {
             version: old.map_or(1, |old| old.version.saturating_add(1)),
             lease,
             value,
+            number: None,
         }
+    }
+
+    pub(crate) fn reference(&self) -> Option<Reference> {
+        self.number.map(|number| Reference { number, bytes: self.value.len() })
     }
 }
 
@@ -55,11 +64,12 @@ pub(crate) struct Before {
     pub(crate) lease: Option<LeaseId>,
     /// `None` if the version was not read.
     pub(crate) value_bytes: Option<usize>,
+    pub(crate) apart: Option<Reference>,
 }
 
 impl Before {
     pub(crate) const fn of(head: Head) -> Self {
-        Self { lease: head.version.lease, value_bytes: Some(head.value_bytes) }
+        Self { lease: head.version.lease, value_bytes: Some(head.value_bytes), apart: head.apart }
     }
 }
 
@@ -87,14 +97,20 @@ impl Operation {
 impl Change {
     /// The new version; `None` if the key was deleted.
     pub(crate) fn version(&self) -> Option<Version<'_>> {
-        let NewVersion { created, version, lease, value } = self.set.as_ref()?;
+        let NewVersion { created, version, lease, value, .. } = self.set.as_ref()?;
         Some(Version {
             created: *created,
             modified: self.at,
             version: *version,
             lease: *lease,
-            value,
+            value: Value::Inline(value),
         })
+    }
+
+    /// The same as its record has it.
+    pub(crate) fn stored(&self) -> Option<Version<'_>> {
+        let (version, apart) = (self.version()?, self.set.as_ref()?.reference());
+        Some(Version { value: apart.map_or(version.value, Value::Apart), ..version })
     }
 }
 
@@ -123,6 +139,8 @@ pub(crate) struct Staged {
     samples: Vec<Sample>,
     /// Their number before the current transaction.
     committed_samples: usize,
+    /// The values that these versions keep apart, each with the revision that supersedes it. The batch takes them.
+    pub(crate) superseded_values: Vec<(Reference, Revision)>,
     /// Of the same versions. The batch takes them.
     pub(crate) totals: Totals,
     /// Records of the tables, in the order of their changes. `None` removes one.
@@ -159,6 +177,7 @@ impl Staged {
         }
         self.samples.truncate(self.committed_samples);
         self.totals.roll_back(at);
+        while self.superseded_values.pop_if(|(_, superseded)| *superseded == at).is_some() {}
         for undo in self.undo.take().unwrap_or_default().into_iter().rev() {
             match undo {
                 Undo::Remove(key) => {
@@ -178,13 +197,14 @@ impl Staged {
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
         let entry = self.newest.entry(key.clone());
         let is_repeated = matches!(&entry, Entry::Occupied(it) if it.get().at == change.at);
-        if let Some(Before { value_bytes, .. }) = before {
+        if let Some(Before { value_bytes, apart, .. }) = before {
             let is_deleted = change.set.is_none();
             // The version of the same revision is never written. Its sample would replace that of the one before.
             let sample = |bytes| Sample::of(key, bytes, change.at, is_deleted);
             self.samples.extend(value_bytes.filter(|_| !is_repeated).and_then(sample));
             let bytes = |bytes| sample::superseded_bytes(key, bytes, is_deleted);
             self.totals.add(change.at, value_bytes.map(bytes));
+            self.superseded_values.extend(apart.filter(|_| !is_repeated).map(|it| (it, change.at)));
         }
         if let Some(operations) = &mut self.operations {
             operations.push(Operation {
@@ -255,6 +275,7 @@ impl Staged {
     pub(crate) fn clear(&mut self) {
         self.newest.clear();
         self.superseded.clear();
+        self.superseded.shrink_to(KEPT_BYTES / size_of::<(Bytes, Change)>());
         self.records.clear();
         self.samples.clear();
         if let Some(operations) = &mut self.operations {

@@ -1,17 +1,20 @@
 //! The options of RocksDB.
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType,
-    Options,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, CompactionDecision,
+    DBCompressionType, Options,
 };
 
+use super::memory::Memory;
+use super::values::OmittedValues;
 use crate::format::layout::{SESSIONS, VERSIONS};
+use crate::format::value::APART_BYTES_MIN;
 use crate::options::KvOptions;
 
 const MIB: usize = 1 << 20;
 /// Limits table files that are written in the background. Without it they take whole cores for a
 /// moment, on every node at the same time, and requests wait. Flushes and compactions share it, so it also
-/// limits the writes of large values: to a third of it.
+/// limits the writes of large values.
 const BACKGROUND_BYTES_A_SECOND: i64 = 192 << 20;
 const REFILL_MICROS: i64 = 10_000;
 /// Compactions go before flushes once in so many times; RocksDB's default.
@@ -43,7 +46,15 @@ const NO_REWRITE_BY_AGE: &str = "bottommost_file_compaction_delay=4294967295";
 /// The store decides whether a close flushes: not after a failure, and not for a database that is about to be removed.
 const NO_FLUSH_AT_CLOSE: &str = "avoid_flush_during_shutdown=true";
 
-pub(super) fn database_options() -> Options {
+/// A new file of values is moved to the last level, and stays as it is until a sweep selects it. New files neither slow
+/// writes down nor are merged while they wait for that move: a lookup reads only the one that has its number.
+const NO_MERGING: &str = "num_levels=2;level0_file_num_compaction_trigger=1;level0_slowdown_writes_trigger=100000;\
+    level0_stop_writes_trigger=100000;max_bytes_for_level_multiplier=1000000000;\
+    level_compaction_dynamic_level_bytes=false;ttl=0;periodic_compaction_seconds=0";
+/// Write buffers grow by this much. Each family has two, and the default is 1 MiB.
+const BUFFER_STEP_BYTES: usize = 256 << 10;
+
+pub(super) fn database_options(limits: &KvOptions) -> Options {
     // Each part of a table file waits for the one before: on a slow disk they would queue in front of the log.
     let mut options = Options::default()
         .get_options_from_string(format!("strict_bytes_per_sync=true;{NO_FLUSH_AT_CLOSE}"))
@@ -52,8 +63,13 @@ pub(super) fn database_options() -> Options {
     options.create_missing_column_families(true);
     // Without a write-ahead log this keeps the column families consistent after a crash.
     options.set_atomic_flush(true);
+    options.set_db_write_buffer_size(limits.write_buffer_bytes.saturating_mul(2).max(8 * MIB));
+    // With the default of 1 GiB, a start could read the list of table files for half a minute.
+    options.set_max_manifest_file_size(4 * MIB);
     options.set_bytes_per_sync(MIB as u64);
     options.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
+    // For each file that a compaction reads; the default is 2 MiB.
+    options.set_compaction_readahead_size(MIB / 4);
     options.set_max_background_jobs(2);
     options.set_ratelimiter(BACKGROUND_BYTES_A_SECOND, REFILL_MICROS, FAIRNESS);
     options.set_max_open_files(1024);
@@ -67,17 +83,16 @@ pub(super) fn database_options() -> Options {
     options
 }
 
-pub(super) fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor> {
-    // Without locks, unlike the LRU cache. 0: blocks have any size.
-    let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
+pub(super) fn column_families(memory: &Memory) -> Vec<ColumnFamilyDescriptor> {
+    let (options, cache) = (&memory.options, &memory.blocks);
     let versions = {
-        let mut table = table_options(&cache);
+        let mut table = table_options(cache);
         table.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
         let mut family = versions_options()
             .get_options_from_string(format!("{INSERTION_NEAR_THE_LAST_KEY};{NO_REWRITE_BY_AGE}"))
             .expect("RocksDB has these options");
         family.set_block_based_table_factory(&table);
-        family.set_write_buffer_size(options.write_buffer_bytes);
+        set_write_buffer(&mut family, options.write_buffer_bytes);
         family.set_compression_type(DBCompressionType::None);
         family.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
         family.set_memtable_whole_key_filtering(true);
@@ -85,14 +100,32 @@ pub(super) fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor
         family
     };
     let small = options.write_buffer_bytes.min(8 * MIB);
-    let sessions = family_options(&table_options(&cache), small);
+    let sessions = family_options(&table_options(cache), small);
     // A command of a session writes more into this one: its buffer is not to be full first.
-    let default = family_options(&table_options(&cache), 2 * small);
+    let default = family_options(&table_options(cache), 2 * small);
     vec![
         ColumnFamilyDescriptor::new("default", default),
         ColumnFamilyDescriptor::new(VERSIONS, versions),
         ColumnFamilyDescriptor::new(SESSIONS, sessions),
     ]
+}
+
+/// The options of the family of [values](crate::format::value).
+pub(super) fn values_options(memory: &Memory, omitted: &OmittedValues) -> Options {
+    let mut table = table_options(&memory.blocks);
+    // Each value is a block, so a lookup reads no other.
+    table.set_block_size(APART_BYTES_MIN);
+    let mut family = Options::default()
+        .get_options_from_string(format!("{NO_MERGING};{NO_REWRITE_BY_AGE}"))
+        .expect("RocksDB has these options");
+    family.set_block_based_table_factory(&table);
+    set_write_buffer(&mut family, memory.options.write_buffer_bytes);
+    family.set_compression_type(DBCompressionType::None);
+    let omitted = omitted.clone();
+    family.set_compaction_filter("released-values", move |_, key: &[u8], _: &[u8]| {
+        if omitted.has(key) { CompactionDecision::Remove } else { CompactionDecision::Keep }
+    });
+    family
 }
 
 /// Options whose keys have timestamps of 64 bits.
@@ -119,12 +152,17 @@ fn table_options(cache: &Cache) -> BlockBasedOptions {
     table
 }
 
+fn set_write_buffer(family: &mut Options, bytes: usize) {
+    family.set_write_buffer_size(bytes);
+    family.set_arena_block_size(BUFFER_STEP_BYTES.min(bytes / 8));
+}
+
 fn family_options(table: &BlockBasedOptions, write_buffer_bytes: usize) -> Options {
     let mut options = Options::default()
         .get_options_from_string(INSERTION_NEAR_THE_LAST_OF_ITS_KIND)
         .expect("RocksDB has this option");
     options.set_block_based_table_factory(table);
-    options.set_write_buffer_size(write_buffer_bytes);
+    set_write_buffer(&mut options, write_buffer_bytes);
     options.set_compression_type(DBCompressionType::None);
     options
 }

@@ -1,9 +1,10 @@
 //! Iterates over all versions of keys, deletions included.
 
 use raft_server_protocol::commands::Revision;
-use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
+use rocksdb::{DBRawIteratorWithThreadMode, ReadOptions};
 
 use crate::error::ReadError;
+use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout;
 use crate::format::layout::{NEWEST, Version};
 
@@ -16,7 +17,7 @@ const STEPS_BEFORE_SEEK: usize = 4;
 
 /// A position among all versions on disk, in the order of their keys, the newest of a key first.
 pub(crate) struct Versions<'a> {
-    disk: DBRawIteratorWithThreadMode<'a, DB>,
+    disk: DBRawIteratorWithThreadMode<'a, Db>,
     /// The revision that wrote the next newer version of the same key.
     superseded: Option<Revision>,
     /// Memory for a key.
@@ -58,7 +59,7 @@ impl<'a> Written<'a> {
 
 impl<'a> Versions<'a> {
     /// The versions within the bounds of `options`. There is no position before a seek.
-    pub(crate) fn new(db: &'a DB, family: &ColumnFamily, mut options: ReadOptions) -> Self {
+    pub(crate) fn new(db: &'a Db, family: &ColumnFamily<'_>, mut options: ReadOptions) -> Self {
         options.set_timestamp(NEWEST);
         options.set_iter_start_ts([0; TIMESTAMP_BYTES]);
         let disk = db.raw_iterator_cf_opt(family, options);

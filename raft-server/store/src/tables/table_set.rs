@@ -6,7 +6,7 @@ use std::time::Duration;
 use prost::Message;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::settings::Retention;
-use rocksdb::{DB, ReadOptions};
+use rocksdb::ReadOptions;
 
 use super::lease_table::LeaseTable;
 use super::tokens::Tokens;
@@ -16,6 +16,7 @@ use crate::etcd_types::etcd::{AlarmMember, AlarmType};
 use crate::etcd_types::follow::{Following, Part};
 use crate::etcd_types::store::status::Retention::{RetainedMilliseconds, RetainedRevisions};
 use crate::etcd_types::store::{Lease, Member, Role, Status, User};
+use crate::format::engine::Db;
 use crate::format::layout::DamagedRecord;
 use crate::format::record_keys;
 use crate::format::record_keys::{
@@ -47,7 +48,7 @@ pub struct Tables {
 
 impl Tables {
     /// Reads the records, except those of attached keys.
-    pub(crate) fn load(db: &DB) -> Result<Self, ReadError> {
+    pub(crate) fn load(db: &Db) -> Result<Self, ReadError> {
         let mut tables = Self::default();
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(TABLES[1]);

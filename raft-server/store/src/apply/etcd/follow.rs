@@ -140,7 +140,8 @@ fn apply_event(executor: &mut Executor<'_>, event: &Event) -> Result<(), CallErr
     let fits = match EventType::try_from(event.r#type).map_err(|_| malformed())? {
         EventType::Delete => executor.delete::<()>(&KeyRange::Key(key.clone()), None)?.0 == 1,
         EventType::Put => {
-            let numbers: Returns<(i64, u64)> = Some(|old, _| (old.created.field(), old.version));
+            let numbers: Returns<(i64, u64)> =
+                Some(|old, _, _| Ok((old.created.field(), old.version)));
             let old = executor.put(key, value.clone(), LeaseId::new(*lease), numbers)?;
             let (created, before) = old.unwrap_or((*mod_revision, 0));
             created == *create_revision && i128::from(before) + 1 == i128::from(*version)

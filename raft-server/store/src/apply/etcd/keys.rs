@@ -79,7 +79,7 @@ fn value_and_lease(store: &Store, put: &PutRequest) -> Result<(Bytes, Option<Lea
     }
     let record = store.view().get(&put.key)?.ok_or(Error::KEY_NOT_FOUND)?;
     let old = record.version()?;
-    let value = if put.ignore_value { Bytes::copy_from_slice(old.value) } else { value };
+    let value = if put.ignore_value { store.view().values().copy(old.value)? } else { value };
     Ok((value, if put.ignore_lease { old.lease } else { lease }))
 }
 
@@ -89,5 +89,5 @@ fn check_lease(store: &Store, put: &PutRequest) -> Result<(), Error> {
 }
 
 fn returns(is_requested: bool) -> Returns<KeyValue> {
-    is_requested.then_some(|version, key| version.message(key))
+    is_requested.then_some(|version, key, values| version.message(key, values))
 }

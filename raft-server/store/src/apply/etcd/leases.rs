@@ -36,7 +36,7 @@ pub(super) fn revoke(store: &mut Store, id: i64) -> Result<Option<u64>, CallErro
     let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
     store.write_for_reads()?;
     let (keys, granted_at) = (next_keys(store, &lease, STEP_KEYS)?, lease.granted_at);
-    Ok((!end(store, lease, keys, STEP_KEYS)).then_some(granted_at))
+    Ok((!end(store, lease, keys, STEP_KEYS)?).then_some(granted_at))
 }
 
 /// Ends a lease in one revision, as etcd does.
@@ -44,7 +44,7 @@ pub(super) fn revoke_at_once(store: &mut Store, id: i64) -> Result<(), CallError
     let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
     store.write_for_reads()?;
     let keys = store.database.attached_keys(id, &[], usize::MAX, u64::MAX)?;
-    if end(store, lease, keys, usize::MAX) {
+    if end(store, lease, keys, usize::MAX)? {
         return Ok(());
     }
     Err(Error::new(Code::ResourceExhausted, "the keys of the lease do not fit one revision").into())
@@ -65,7 +65,7 @@ pub(super) fn expire(store: &mut Store, expire: &Expire) -> Result<(), ReadError
             break;
         }
         deleted += keys.len();
-        if !end(store, lease, keys, keys_max) {
+        if !end(store, lease, keys, keys_max)? {
             break;
         }
     }
@@ -119,7 +119,12 @@ fn next_keys(store: &Store, lease: &Lease, keys_max: usize) -> Result<Vec<Bytes>
 }
 
 /// Deletes the keys of one step at one revision. Returns whether the lease has ended.
-fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -> bool {
+fn end(
+    store: &mut Store,
+    lease: Lease,
+    mut keys: Vec<Bytes>,
+    keys_max: usize,
+) -> Result<bool, ReadError> {
     // The size of the keys bounds a step too.
     let mut bytes = 0;
     let fits = |key: &&Bytes| {
@@ -132,16 +137,18 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -
     let at = store.state.revision.next();
     store.unreported.operations.deletes += keys.len() as u64;
     for key in &keys {
+        let has_values = store.database.value_numbers().is_enabled();
+        let apart = if has_values { store.view().values().of_leased(key)? } else { None };
         // The values may have gigabytes. The sweep looks them up.
-        store.remove(key, Before { lease: LeaseId::new(lease.id), value_bytes: None }, at);
+        store.remove(key, Before { lease: LeaseId::new(lease.id), value_bytes: None, apart }, at);
         store.state.revision = at;
     }
     if ending_from.is_some() {
         put(store, Lease { ending_from, ..lease });
-        return false;
+        return Ok(false);
     }
     remove(store, lease.id);
-    true
+    Ok(true)
 }
 
 pub(super) fn put(store: &mut Store, lease: Lease) {

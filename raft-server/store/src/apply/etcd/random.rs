@@ -25,6 +25,7 @@ use crate::etcd_types::follow::{self, Events, Following, Step};
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::{Command, Lease, Output};
 use crate::etcd_types::{Interval, key_range};
+use crate::large_values::assert_only_needed_values_stay;
 use crate::maintenance::counter::Counter;
 use crate::test_store::TestStore;
 use crate::{EventFilter, History, HistoryBytes, KvReader, Version4, Waiting, Work};
@@ -282,6 +283,15 @@ fn check_history(reader: &KvReader, model: &Model, rng: &mut Rng, upgraded_at: u
 fn check_counted(reader: &KvReader, model: &Model, rng: &mut Rng) -> bool {
     let revision = rng.usize(model.compacted..=model.newest());
     let keys = Interval { start: key(rng), end: rng.bool().then(|| key(rng)) };
+    for gap in
+        reader.database().gaps(&keys.start, keys.end.as_deref(), Revision(revision as u64)).unwrap()
+    {
+        assert_eq!(
+            model.revisions[revision].0.keys().find(|key| gap.contains(key)),
+            None,
+            "at {revision}"
+        );
+    }
     let Some(counted) = reader.database().count_within(&keys, Revision(revision as u64)).unwrap()
     else {
         return false;
@@ -315,6 +325,7 @@ fn store_that_follows_the_model_has_its_keys_and_its_history() {
     model.revisions.resize_with(2, Default::default);
     let mut store = TestStore::new();
     store.run_etcd(Op::Begin(Empty {}));
+    store.reader().permit_values_apart();
     store.reader().database().tables_mut().following = Some(Following::default());
     let mut id = store.machine.applied_id();
     for _ in 0..40 {
@@ -335,6 +346,7 @@ fn store_that_follows_the_model_has_its_keys_and_its_history() {
         check_range(&store.reader(), &model, &mut rng);
         check_history(&store.reader(), &model, &mut rng, 1);
     }
+    assert_only_needed_values_stay(&store);
 }
 
 #[test]
@@ -369,6 +381,8 @@ fn stores_agree_with_each_other_and_with_a_model() {
                 continue;
             }
             second.machine.flush(id).unwrap();
+            // Only the second store keeps values apart, and not its first ones.
+            second.reader().permit_values_apart();
             match rng.u8(..25) {
                 0 => second = second.reopened(),
                 1 => second.machine.restore(id, &mut captured(&mut first)).unwrap(),
@@ -383,6 +397,8 @@ fn stores_agree_with_each_other_and_with_a_model() {
                 counted += u32::from(check_counted(&reader, &model, &mut rng));
             }
         }
+        second.machine.flush(first.machine.applied_id()).unwrap();
+        assert_only_needed_values_stay(&second);
         // The thread of the store may be at any point. This one is complete.
         let (reader, mut counter) = (first.reader(), Counter::default());
         while counter.step(&reader.database()).is_some() {}

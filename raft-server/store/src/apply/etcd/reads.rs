@@ -93,7 +93,7 @@ pub(super) fn range(
     let bytes_max = budget.rules().output_bytes_max;
     let keys = key_range(&request.key, &request.range_end);
     view.for_each(&keys, revision_of(request.revision), budget, |key, version, _| {
-        selection.add(key, version);
+        selection.add(key, version, view.values())?;
         if selection.kept_bytes() as u64 > bytes_max {
             return Err(StoreRefusal::TooLarge { bytes_max }.into());
         }
@@ -101,7 +101,7 @@ pub(super) fn range(
     })?;
     let selected = selection.finish();
     let kvs: Vec<_> = selected.keys.into_iter().map(|selected| selected.kv).collect();
-    kvs.iter().try_for_each(|kv| budget.charge_output(&kv.key, &kv.value))?;
+    kvs.iter().try_for_each(|kv| budget.charge_output(&kv.key, kv.value.len()))?;
     let count = i64::try_from(selected.count).unwrap_or(i64::MAX);
     Ok(RangeResponse { header: header_at(newest), kvs, more: selected.more, count })
 }

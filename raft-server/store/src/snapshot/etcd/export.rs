@@ -7,7 +7,6 @@ use bytes::Bytes;
 use prost::Message;
 use raft_server_protocol::commands::Revision;
 use ring::digest::{Context, SHA256};
-use rocksdb::Snapshot;
 
 use super::bolt::BoltWriter;
 use super::error::EtcdSnapshotError as Error;
@@ -18,12 +17,13 @@ use crate::access::LOCKED;
 use crate::etcd_types::etcd::{KeyValue, UserAddOptions};
 use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Lease, Role, Status, User};
+use crate::format::engine::Snapshot;
 use crate::format::layout::State;
 use crate::format::record_keys;
 use crate::format::record_keys::{LEASE, ROLE, STATUS, USER};
 use crate::read::reader;
 use crate::snapshot::history::{check, is_part, uncached};
-use crate::storage::{Database, OwnedDirectory};
+use crate::storage::{Caching, Database, OwnedDirectory};
 use crate::tables::table_set;
 use crate::{HeldStore, KvReader, ReadError, Waiting};
 
@@ -178,7 +178,7 @@ impl Export<'_> {
                 let key = Bytes::copy_from_slice(written.key);
                 let is_deletion = written.version.is_none();
                 let version = match written.version {
-                    Some(version) => version.message(key),
+                    Some(version) => version.message(key, self.database.values(Caching::Once))?,
                     None => KeyValue { key, ..KeyValue::default() },
                 };
                 let revision = written.at.get().to_be_bytes();

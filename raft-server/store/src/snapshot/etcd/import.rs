@@ -27,6 +27,7 @@ use crate::etcd_types::store::{Change, Changes, Lease, Role, Status, User};
 use crate::format::layout::Version;
 use crate::format::record_keys;
 use crate::format::record_keys::{FOLLOWING, LEASE, ROLE, STATUS, USER};
+use crate::format::value::Value;
 use crate::tables::lease_table::IMPORTED_OWNER;
 
 /// The length of a database is a multiple of this, which tells whether a hash follows.
@@ -330,7 +331,7 @@ fn record_of(version: &KeyValue, position: Position) -> Option<Vec<u8>> {
         if version.mod_revision != modified.field() || created > modified {
             return None;
         }
-        let (lease, value) = (LeaseId::new(version.lease), &version.value[..]);
+        let (lease, value) = (LeaseId::new(version.lease), Value::Inline(&version.value));
         let version = positive(version.version).filter(|it| *it <= schema::NUMBER_MAX)?;
         Version { created, modified, version, lease, value }.encode(&mut record);
     }

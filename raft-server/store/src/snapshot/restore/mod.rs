@@ -1,6 +1,7 @@
 //! Builds a database from a captured state.
 
 mod table_files;
+mod values;
 
 use bytes::Bytes;
 use raft_core::ports::SnapshotSource;
@@ -63,6 +64,7 @@ pub(crate) fn restore(
     applied: LogId,
     directory: OwnedDirectory,
     options: &KvOptions,
+    keeps_values_apart: bool,
 ) -> Result<(Database, State), RestoreError> {
     let mut source = Peeked::new(source)?;
     // A backup is never files, and a new cluster changes the state record.
@@ -80,6 +82,9 @@ pub(crate) fn restore(
     let header = reader.header()?;
     check(&header, (identity, origin), applied)?;
     let (database, _) = Database::open(directory, options)?;
+    if keeps_values_apart {
+        database.add_values()?;
+    }
     restore_records(&database, &mut reader)?;
     let mut batch = WriteBatch::default();
     session_index::put_state(&mut batch, &header.state);
@@ -163,7 +168,7 @@ fn restore_frame(
         }
         None => {
             let id = layout::decode_session_key(key).map_err(|damaged| damaged.to_string())?;
-            batch.put_cf(database.family(Family::Sessions), key, value);
+            batch.put_cf(&database.family(Family::Sessions), key, value);
             session_index::put(&mut batch, id, value);
             Ok(())
         }
@@ -187,7 +192,8 @@ pub(super) fn check_record(
     match section {
         Section::Versions => {
             let (key, at) = version_key::decode(key)?;
-            if !value.is_empty() && Version::decode(value)?.modified != at {
+            let version = (!value.is_empty()).then(|| Version::decode(value)).transpose()?;
+            if version.is_some_and(|it| it.modified != at || it.value.reference().is_some()) {
                 return Err(DamagedRecord { family: VERSIONS, bytes: value.len() });
             }
             Ok(Some((key, at)))

@@ -10,6 +10,7 @@ use rocksdb::{
     SstFileWriter, WriteBatch,
 };
 
+use super::values::RestoredValues;
 use crate::error::ReadError;
 use crate::format::layout;
 use crate::storage::{Database, Family, tuning};
@@ -30,6 +31,7 @@ const BLOOM_BITS_PER_KEY: f64 = 10.0;
 pub(super) struct TableFiles<'a> {
     database: &'a Database,
     writer: SstFileWriter<'a>,
+    values: RestoredValues<'a>,
     /// The number of the last file, and whether it is open.
     number: u64,
     is_open: bool,
@@ -65,6 +67,7 @@ impl<'a> TableFiles<'a> {
         Ok(Self {
             database,
             writer: SstFileWriter::create(options),
+            values: RestoredValues::new(database),
             number: 0,
             is_open: false,
             synced_bytes: 0,
@@ -86,8 +89,9 @@ impl<'a> TableFiles<'a> {
             self.end_key()?;
             self.key = key;
         }
+        let version = self.values.take_from(at, version)?;
         self.bytes += version.len() + VERSION_BYTES;
-        self.versions.push((at, version.to_vec()));
+        self.versions.push((at, version));
         if self.bytes > KEY_BYTES_MAX {
             if !self.is_buffered {
                 // The range of a file contains no key that is elsewhere.
@@ -112,10 +116,12 @@ impl<'a> TableFiles<'a> {
     pub(super) fn finish(mut self) -> Result<(), ReadError> {
         self.end_key()?;
         self.end_file()?;
+        self.values.write()?;
         set_compactions(self.database, "false")
     }
 
     fn end_key(&mut self) -> Result<(), ReadError> {
+        self.values.end_key(&self.key);
         if mem::take(&mut self.is_buffered) {
             return self.write_to_buffers();
         }
@@ -139,7 +145,7 @@ impl<'a> TableFiles<'a> {
 
     fn write_to_buffers(&mut self) -> Result<(), ReadError> {
         let mut batch = WriteBatch::default();
-        let family = self.database.family(Family::Versions);
+        let family = &self.database.family(Family::Versions);
         for (at, version) in self.versions.drain(..) {
             let at = layout::timestamp(at);
             if version.is_empty() {
@@ -160,7 +166,7 @@ impl<'a> TableFiles<'a> {
         self.writer.finish().map_err(failed)?;
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
-        let family = self.database.family(Family::Versions);
+        let family = &self.database.family(Family::Versions);
         let adopted =
             self.database.db().ingest_external_file_cf_opts(family, &options, vec![self.path()]);
         adopted.map_err(failed)
@@ -175,7 +181,7 @@ impl<'a> TableFiles<'a> {
 /// Permits or prevents compactions that RocksDB begins by itself.
 fn set_compactions(database: &Database, are_disabled: &str) -> Result<(), ReadError> {
     let option = ("disable_auto_compactions", are_disabled);
-    let family = database.family(Family::Versions);
+    let family = &database.family(Family::Versions);
     database.db().set_options_cf(family, &[option]).map_err(failed)
 }
 
