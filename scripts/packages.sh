@@ -9,7 +9,7 @@ cargo="${CARGO:-cargo}"
 directory="$1/packages"
 prefix="$2"
 crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit
-    raft-inline-tasks raft-server-{node,groups,protocol,client,etcd-client,port,operations,program,store,service,daemon,cli})
+    raft-inline-tasks raft-server-{allocator,node,groups,protocol,client,etcd-client,port,operations,program,store,service,daemon,cli})
 version="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
 
 link_compiled_rocksdb "$1"

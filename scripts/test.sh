@@ -59,7 +59,7 @@ select_packages() {
         fi
     done
     echo "there is no crate $crate: choose from core, storage, transport-mem, transport-quic, testkit, server," \
-        "inline-tasks, node, groups, protocol, client, port, operations, program, store, service, daemon, cli, bench, tidy and tutorials" >&2
+        "inline-tasks, allocator, node, groups, protocol, client, port, operations, program, store, service, daemon, cli, bench, tidy and tutorials" >&2
     exit 2
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use raft_server_daemon::config::Config;
+use raft_server_daemon::config::{Config, MemoryBudget};
 use raft_server_daemon::server::{KvStorage, check_etcd_certificate, check_etcd_files};
 use raft_server_daemon::{Environment, Failure};
 use raft_server_operations::server::{Running, Surroundings};
@@ -25,7 +25,7 @@ impl Product for KeyValueServer {
     const SKIP: Option<fn(u64) -> Bytes> = Some(|revisions| Version4::Skip(revisions).encode());
 
     fn storage(&self) -> &KvStorage {
-        &KvStorage
+        &KvStorage(MemoryBudget::FULL)
     }
 
     async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {

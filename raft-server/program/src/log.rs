@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use raft_core::BrokenMark;
-use raft_server_operations::config::LogStoreKind;
+use raft_server_operations::config::{LogStoreKind, MemoryBudget};
 use raft_server_operations::data::node_log;
 use raft_server_operations::data::ownership::KeptOwner;
 use raft_server_operations::process::exit::{Exit, Failure};
@@ -57,8 +57,9 @@ fn status(args: &LogArgs) -> Result<(), Failure> {
     let Some(identity) = identity else {
         return Err(Failure::new(Exit::Config, format!("{} holds no log", directory.display())));
     };
-    let mut store = node_log::open(&directory, identity, LogStoreKind::default())
-        .map_err(|error| open_failure(&error))?;
+    let mut store =
+        node_log::open(&directory, identity, LogStoreKind::default(), MemoryBudget::FULL)
+            .map_err(|error| open_failure(&error))?;
     let recovered =
         store.recover().map_err(|error| Failure::with_sources(Exit::Storage, &error))?;
     let last = recovered.terms.last();

@@ -17,6 +17,7 @@ mod json;
 mod limits;
 mod locks;
 mod members;
+mod memory;
 mod metrics;
 pub(crate) mod migration;
 pub(crate) mod nodes;

@@ -353,7 +353,9 @@ impl Directory<'_> {
         }
         if is_forced && record.is_ready() {
             let is_changed = continue_alone(
-                &raft_server_daemon::server::KvStorage,
+                &raft_server_daemon::server::KvStorage(
+                    raft_server_operations::config::MemoryBudget::FULL,
+                ),
                 self.path,
                 address_of(&self.initial.advertised),
             )?;

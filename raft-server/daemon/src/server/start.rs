@@ -94,7 +94,7 @@ async fn open(config: &Config, data: Option<Data>) -> Result<(Prepared, KvReader
     let (mut node, reader) = if let Some(Data { identity, builder, reader }) = data {
         (Prepared { identity, builder, directory: None }, reader)
     } else {
-        let (node, store) = Directory::open(config, KvStorage).await?;
+        let (node, store) = Directory::open(config, KvStorage(config.memory)).await?;
         let reader = store.reader();
         (Prepared { builder: node.builder.state_machine(store), ..node }, reader)
     };

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use raft_core::ports::SnapshotSource;
 use raft_core::{Identity, LogId, LogIndex, Term};
-use raft_server_operations::config::{Config, ProgramKind};
+use raft_server_operations::config::{Config, MemoryBudget, ProgramKind};
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::restore::{
     self, Beginning, ClusterIdRule, check_cluster, check_empty, check_space, create, open_saved,
@@ -16,16 +16,36 @@ use raft_server_store::{CapturedSummary, KvOptions, KvStateMachine, OpenError as
 
 use crate::member_directory::{ETCD_DATABASE, MemberDirectory, read_member, write_mark, write_run};
 
+/// The block cache reserves address space for the index of its largest size.
+const CACHE_BYTES_MAX: u64 = 16 << 30;
+
 /// The storage of the key-value server.
 #[derive(Clone, Copy, Debug)]
-pub struct KvStorage;
+pub struct KvStorage(pub MemoryBudget);
+
+impl KvStorage {
+    /// The store's share of the budget. Only its caches have use for more than the full one.
+    fn options(self) -> KvOptions {
+        let bytes = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let share = |full_bytes: usize| self.0.share(full_bytes as u64);
+        let (full, spare) =
+            (KvOptions::default(), self.0.bytes().saturating_sub(MemoryBudget::FULL.bytes()));
+        KvOptions {
+            block_cache_bytes: bytes(
+                CACHE_BYTES_MAX.min(share(full.block_cache_bytes) + spare / 4),
+            ),
+            write_buffer_bytes: bytes(share(full.write_buffer_bytes)),
+        }
+    }
+}
 
 impl Storage for KvStorage {
     const KIND: ProgramKind = ProgramKind::KeyValue;
     type Machine = KvStateMachine;
 
     fn open(&self, data_dir: &Path, identity: Identity) -> Result<KvStateMachine, Failure> {
-        KvStateMachine::open(&data_dir.join(STORE_DIRECTORY), identity, &KvOptions::default())
+        KvStateMachine::open(&data_dir.join(STORE_DIRECTORY), identity, &self.options())
+            .map(KvStateMachine::sized_by_data)
             .map_err(|error| store_failure(&error))
     }
 
@@ -94,7 +114,9 @@ pub(super) fn write(
     // An etcd that still runs there has locked `member`. Then the first start records it.
     let member = read_member(&config.data_dir).ok();
     restore::write(directory, config, beginning, member, |identity, _| {
-        let mut store = KvStorage.open(directory, identity)?;
+        let mut store = KvStorage(config.memory).open(directory, identity)?;
+        // No earlier release opens the log of a restored cluster.
+        store.reader().permit_values_apart();
         let mut shown = ShownSource::new("restoring", source, beginning.size_bytes);
         let imported =
             store.import_skipping(beginning.last, &mut shown, beginning.skipped_revisions);

@@ -15,6 +15,7 @@ use super::etcd::EtcdPort;
 use super::log::{LogOutputs, LogSettings};
 use super::log_store::LogStoreKind;
 use super::member::Member;
+use super::memory::MemoryBudget;
 use super::requests::RequestSettings;
 
 /// The configuration of one node. It follows all rules.
@@ -26,8 +27,10 @@ pub struct Config {
     pub node: NodeId,
     /// The directory of the log, the state machine and the snapshots.
     pub data_dir: PathBuf,
-    /// The store of a new log.
-    pub(crate) log_store: LogStoreKind,
+    /// The store of a new log, if it is set.
+    pub(crate) log_store: Option<LogStoreKind>,
+    /// The memory that the node may use.
+    pub memory: MemoryBudget,
     /// Whether an empty data directory becomes that of a member of a new cluster.
     pub bootstrap: bool,
     /// Whether a new node creates the directory `member`, as with etcd's flags.
@@ -89,6 +92,15 @@ pub struct Config {
 }
 
 impl Config {
+    /// The store of a new log. With etcd's flags the default is the log in files.
+    pub(crate) fn new_log_store(&self) -> LogStoreKind {
+        self.log_store.unwrap_or(if self.creates_member {
+            LogStoreKind::Files
+        } else {
+            LogStoreKind::RocksDb
+        })
+    }
+
     /// The ids of the members.
     pub fn member_ids(&self) -> BTreeSet<NodeId> {
         self.members.iter().map(|member| NodeId(member.id)).collect()

@@ -26,6 +26,7 @@ use super::list::List;
 use super::log::{LogFilter, LogFormat, rebase_output};
 use super::log_store::LogStoreKind;
 use super::member::Members;
+use super::memory::MemoryBudget;
 use super::peer_identity::PeerIdentityKind;
 use super::quantity::{Size, Span};
 use super::role::Roles;
@@ -366,7 +367,7 @@ settings! {
     "Storage" {
         /// The storage engine for the Raft log in a new data directory. `files` has lower write amplification and fsync
         /// latency than `rocksdb`, but reads the whole log at startup. An existing log keeps its engine; to switch,
-        /// replace the members one at a time.
+        /// replace the members one at a time. With etcd's flags, the default is `files`.
         log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
         /// The free space to keep on the data directory's disk. With less free space, a node leads only if no other
@@ -533,6 +534,11 @@ settings! {
             "1 or more";
     }
     "Process" {
+        /// The node's memory budget. Below 2 GiB, caches, buffers and every limit on memory that is not set shrink in
+        /// proportion; the other settings show their defaults for 2 GiB. A larger budget enlarges the store's caches.
+        memory_bytes: Size, "RAFT_SERVER_MEMORY_BYTES", Bytes,
+            text("the limit of the cgroup or the machine, and at most `2GiB`"),
+            format!("{} or more", Size(MemoryBudget::BYTES_MIN));
         /// The number of threads in the async runtime, which handles network traffic and clients.
         runtime_threads: usize, "RAFT_SERVER_RUNTIME_THREADS", Number,
             text(&format!(

@@ -16,6 +16,11 @@ use raft_storage::{FileLogOptions, FileLogStore, OpenError};
 use raft_storage::{RocksLogStore, RocksOptions};
 
 use crate::config::LogStoreKind;
+use crate::config::MemoryBudget;
+
+/// The share of a log in RocksDB in the full memory budget.
+#[cfg(feature = "rocksdb")]
+const ROCKSDB_BYTES: u64 = 320 << 20;
 
 /// Opens the log in a directory, in the store that it was created in. A new log is created in the store
 /// `new`.
@@ -26,11 +31,21 @@ pub fn open(
     directory: &Path,
     identity: Identity,
     new: LogStoreKind,
+    #[cfg_attr(
+        not(feature = "rocksdb"),
+        expect(unused_variables, reason = "the log in files has no buffers")
+    )]
+    memory: MemoryBudget,
 ) -> Result<Box<dyn LogStore>, OpenError> {
     Ok(match store_in(directory)?.unwrap_or(new) {
         #[cfg(feature = "rocksdb")]
         LogStoreKind::RocksDb => {
-            Box::new(RocksLogStore::open(directory, identity, RocksOptions::default())?)
+            let bytes = usize::try_from(memory.share(ROCKSDB_BYTES)).unwrap_or(usize::MAX);
+            Box::new(RocksLogStore::open(
+                directory,
+                identity,
+                RocksOptions::default().memory_bytes(bytes),
+            )?)
         }
         _ => Box::new(FileLogStore::open(directory, identity, FileLogOptions::default())?),
     })
@@ -38,9 +53,9 @@ pub fn open(
 
 /// A warning if the log is in RocksDB although the setting is `files`. The reverse needs none: the setting may be
 /// absent.
-pub(crate) fn other_store(directory: &Path, setting: LogStoreKind) -> Option<String> {
+pub(crate) fn other_store(directory: &Path, setting: Option<LogStoreKind>) -> Option<String> {
     let found = store_in(directory).ok()??;
-    (setting == LogStoreKind::Files && found == LogStoreKind::RocksDb).then(|| {
+    (setting == Some(LogStoreKind::Files) && found == LogStoreKind::RocksDb).then(|| {
         "log_store is `files`, but the existing log stays in RocksDB: to change that, replace this member with one \
          that has an empty data directory"
             .to_owned()

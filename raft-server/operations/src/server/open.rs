@@ -110,7 +110,7 @@ impl<M> Opened<M> {
         if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
             tracing::warn!(target: TARGET, "{warning}");
         }
-        let log = node_log::open(&log_dir, record.identity, config.log_store)
+        let log = node_log::open(&log_dir, record.identity, config.new_log_store(), config.memory)
             .map_err(|error| open_failure(&error))?;
         if read(&config.data_dir)?.is_none() {
             write(&record, &config.data_dir)?;

@@ -130,8 +130,13 @@ pub fn write(
     record.member = member;
     let identity = record.identity;
     data_directory::create(directory).map_err(|error| open_failure(&error.into()))?;
-    let mut log = node_log::open(&directory.join(LOG_DIRECTORY), identity, config.log_store)
-        .map_err(|error| open_failure(&error))?;
+    let mut log = node_log::open(
+        &directory.join(LOG_DIRECTORY),
+        identity,
+        config.new_log_store(),
+        config.memory,
+    )
+    .map_err(|error| open_failure(&error))?;
     let founders = origin.mark(first_membership(&config.members));
     let last = write_state(identity, &founders)?;
     let unwritable = |error| Failure::with_sources(Exit::Storage, &error);

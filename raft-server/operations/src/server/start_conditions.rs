@@ -35,8 +35,8 @@ pub fn warnings(config: &Config) -> Vec<String> {
 
 /// A volume on which a leader would refuse writes.
 pub fn little_space(config: &Config) -> Option<String> {
-    let reserves_log =
-        config.log_store == LogStoreKind::RocksDb && !config.data_dir.join(LOG_DIRECTORY).exists();
+    let reserves_log = config.new_log_store() == LogStoreKind::RocksDb
+        && !config.data_dir.join(LOG_DIRECTORY).exists();
     let log_bytes = if reserves_log { FIRST_LOG_BYTES } else { 0 };
     let free_bytes = space::free_bytes(ownership::existing(&config.data_dir)?).ok()?;
     let reserve_bytes = config.storage_reserve_bytes;

@@ -5,7 +5,7 @@ use std::path::Path;
 use raft_core::ports::SnapshotStore;
 use raft_server_node::Origin;
 use raft_server_node::recovery::{Plan, RecoveryMark, RecoveryRequest, StoppedLog};
-use raft_server_operations::config::{LogStoreKind, Member};
+use raft_server_operations::config::{LogStoreKind, Member, MemoryBudget};
 use raft_server_operations::data::node_log;
 use raft_server_operations::data::node_record::{NodeRecord, fingerprint_of};
 use raft_server_operations::process::exit::{Exit, Failure};
@@ -32,7 +32,7 @@ impl Inspected {
         let NodeRecord { identity, epoch, recovered_at, origin, .. } = record;
         check_formats(storage, data_dir, &identity)?;
         let log_dir = data_dir.join(LOG_DIRECTORY);
-        let log = node_log::open(&log_dir, identity, LogStoreKind::default())
+        let log = node_log::open(&log_dir, identity, LogStoreKind::default(), MemoryBudget::FULL)
             .map_err(|error| open_failure(&error))?;
         let applied = storage.applied(data_dir, identity)?;
         let snapshot_dir = data_dir.join(SNAPSHOT_DIRECTORY);

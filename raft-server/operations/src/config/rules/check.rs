@@ -8,6 +8,7 @@ use raft_server_node::{HistoryId, QueueLimits, Volume};
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
 use super::members::{members, node};
+use super::memory;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
@@ -22,12 +23,15 @@ pub(in crate::config) fn check(
     mut settings: Settings,
 ) -> Result<(Config, Vec<Warning>), Vec<Problem>> {
     let mut findings = Findings::default();
+    let memory = memory::divide(&mut settings, &mut findings);
     let members = members(&settings, &mut findings);
     let node = node(&settings, &members, &mut findings);
     let own = members.iter().find(|member| Some(member.id) == settings.node_id).cloned();
     let listen = listen(&settings, own.as_ref(), &mut findings);
     families(listen.peer, &members, &mut findings);
-    let raft = raft(&settings, &mut findings);
+    let mut raft = raft(&settings, &mut findings);
+    // What is applied together is copied twice, into a batch and into a write buffer.
+    raft.limits.apply_bytes_max = memory.share(raft.limits.apply_bytes_max).max(2 << 20);
     let (recording_bytes, recording_directory_bytes) = recording::sizes(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
     let etcd = etcd_port::port(&settings, &mut findings);
@@ -56,7 +60,8 @@ pub(in crate::config) fn check(
         cluster,
         node,
         data_dir,
-        log_store: settings.log_store.unwrap_or_default(),
+        log_store: settings.log_store,
+        memory,
         bootstrap: settings.bootstrap.unwrap_or_default(),
         allows_rollback: settings.allow_rollback.unwrap_or_default(),
         cluster_token: settings.cluster_token,

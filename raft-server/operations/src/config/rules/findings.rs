@@ -12,6 +12,7 @@ use crate::config::defaults::{
     BATCH_DELAY_MAX, RECORDING_BYTES_MAX, RECORDING_BYTES_MIN, RUNTIME_THREADS_MAX,
 };
 use crate::config::member::AddressFault;
+use crate::config::memory::MemoryBudget;
 use crate::config::quantity::Size;
 
 /// All findings of one check.
@@ -151,6 +152,8 @@ pub enum Problem {
         min = Size(RECORDING_BYTES_MIN), max = Size(RECORDING_BYTES_MAX)
     )]
     RecordingBytes(Size),
+    #[error("memory_bytes is {0}, but a node needs at least {min}", min = Size(MemoryBudget::BYTES_MIN))]
+    MemoryBytes(Size),
     #[error(
         "recording_directory_bytes is {0}, but must be at least twice recording_bytes, or 0 to save no files"
     )]

@@ -11,6 +11,7 @@ mod listen;
 mod log;
 mod member_urls;
 mod members;
+mod memory;
 mod peers;
 mod raft;
 mod recording;
