@@ -100,7 +100,8 @@ impl Node {
     /// At a leader: each follower whose log is known to agree, with the last committed entry that was sent to it. That is
     /// the commit index which it learns from [`announce_commit`](Self::announce_commit); cheap.
     pub fn announceable_commits(&self) -> impl Iterator<Item = (NodeId, LogIndex)> {
-        let followers = self.role.as_leader().into_iter().flat_map(|leader| leader.progress());
+        let followers =
+            self.role.as_leader().into_iter().flat_map(|leader| leader.progress().iter());
         followers.filter_map(|(&follower, progress)| {
             Some((follower, progress.announceable_commit(self.commit_index())?))
         })

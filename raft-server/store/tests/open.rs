@@ -82,7 +82,7 @@ fn other_format_is_refused_and_not_changed() {
     store.close();
     let path = store.dir.path().join("IDENTITY");
     let supported = fs::read_to_string(&path).unwrap();
-    for other in [2, 5] {
+    for other in [2, 6] {
         let body = supported.replace("raft-kv 3", &format!("raft-kv {other}"));
         let body = &body[..body.find("crc32c").unwrap()];
         let text = format!("{body}crc32c {:08x}\n", crc32c::crc32c(body.as_bytes()));
@@ -90,7 +90,7 @@ fn other_format_is_refused_and_not_changed() {
         let before = snapshot_of(store.dir.path());
         let error = KvStateMachine::open(store.dir.path(), IDENTITY, &OPTIONS).unwrap_err();
         assert!(
-            matches!(error, OpenError::OtherFormat { found, supported: 4, .. } if found == other),
+            matches!(error, OpenError::OtherFormat { found, supported: 5, .. } if found == other),
             "{error}"
         );
         assert_eq!(snapshot_of(store.dir.path()), before);

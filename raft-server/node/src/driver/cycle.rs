@@ -21,7 +21,7 @@ use super::handover::Handover;
 use super::health_watch::HealthWatch;
 use super::incidents::Incidents;
 use super::next_apply::{LogProgress, NextApply};
-use super::next_batch::NextBatch;
+use super::next_batch::{Backlog, NextBatch};
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
@@ -411,7 +411,10 @@ impl Driver {
         self.drop_entries_over_budget(arrivals);
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
-            if !matches!(message.body(), Body::InstallSnapshot(_)) {
+            if !matches!(message.body(), Body::InstallSnapshot(_))
+                && let Some(message) =
+                    self.next_batch.add_forwarded(message, Backlog::of(&self.core), self.now)
+            {
                 self.step_message(message);
             }
         }
@@ -440,7 +443,9 @@ impl Driver {
     fn step_announcements(&mut self) {
         let is_busy = self.requests.proposals() > INLINE_REQUESTS_MAX;
         let followers = self.announcements.take_due(&self.core, self.now, is_busy);
+        // A tick that is still due was withheld by the host.
         if !followers.is_empty()
+            && self.core.deadline() > self.now
             && self.has_timers()
             && !self.is_resting()
             && self.schedule.as_mut().is_none_or(|schedule| schedule.admit_announcement())

@@ -6,7 +6,7 @@
 
 use std::mem;
 
-use raft_core::{LogIndex, Node, RoleKind, Timestamp};
+use raft_core::{Body, LogIndex, Message, Node, Propose, RoleKind, Term, Timestamp};
 
 use crate::mailbox::{QueueLimits, QueuedProposal};
 
@@ -18,6 +18,8 @@ const BYTES_MAX: u64 = 256 << 10;
 pub(super) struct NextBatch {
     limits: QueueLimits,
     proposals: Vec<QueuedProposal>,
+    /// Messages with the proposals of followers. To the core, their wait is a delay of the network.
+    forwarded: Vec<Message>,
     /// `None` while there is no proposal.
     waiting: Option<Waiting>,
 }
@@ -28,6 +30,7 @@ struct Waiting {
     /// The last entry of the log when the first proposal arrived.
     after: LogIndex,
     bytes: u64,
+    commands: usize,
 }
 
 /// What the core is busy with.
@@ -46,7 +49,7 @@ impl Backlog {
 
 impl NextBatch {
     pub(super) const fn new(limits: QueueLimits) -> Self {
-        Self { limits, proposals: Vec::new(), waiting: None }
+        Self { limits, proposals: Vec::new(), forwarded: Vec::new(), waiting: None }
     }
 
     /// Takes the proposals that have arrived.
@@ -59,10 +62,47 @@ impl NextBatch {
         if arrived.is_empty() {
             return;
         }
-        let until = now.after(self.limits.batch_delay_max);
-        let waiting = self.waiting.get_or_insert(Waiting { until, after: backlog.last, bytes: 0 });
-        waiting.bytes += arrived.iter().map(|proposal| proposal.command.len() as u64).sum::<u64>();
+        self.count(arrived.iter().map(|proposal| proposal.command.len()), backlog, now);
         self.proposals.append(arrived);
+    }
+
+    /// Takes a message with proposals if the leader is busy, and returns any other message.
+    pub(super) fn add_forwarded(
+        &mut self,
+        message: Message,
+        backlog: Backlog,
+        now: Timestamp,
+    ) -> Option<Message> {
+        let Body::Propose(Propose { commands, .. }) = message.body() else { return Some(message) };
+        // An introduction has this form in term 0. No later message of its sender may overtake it.
+        if message.term() == Term(0) || commands.is_empty() || !self.is_busy(backlog) {
+            return Some(message);
+        }
+        self.count(commands.iter().map(|command| command.len()), backlog, now);
+        self.forwarded.push(message);
+        None
+    }
+
+    fn count(
+        &mut self,
+        lengths: impl ExactSizeIterator<Item = usize>,
+        backlog: Backlog,
+        now: Timestamp,
+    ) {
+        let until = now.after(self.limits.batch_delay_max);
+        let waiting = self.waiting.get_or_insert(Waiting {
+            until,
+            after: backlog.last,
+            bytes: 0,
+            commands: 0,
+        });
+        waiting.commands += lengths.len();
+        waiting.bytes += lengths.sum::<usize>() as u64;
+    }
+
+    fn is_busy(&self, backlog: Backlog) -> bool {
+        backlog.role == RoleKind::Leader
+            && backlog.last.distance_from(backlog.applied) >= self.limits.batch_unapplied_min
     }
 
     /// When the proposals are due at the latest.
@@ -74,18 +114,22 @@ impl NextBatch {
     pub(super) fn is_due(&self, backlog: Backlog, now: Timestamp) -> bool {
         let Some(waiting) = self.waiting else { return false };
         let unapplied = backlog.last.distance_from(backlog.applied);
-        backlog.role != RoleKind::Leader
-            || unapplied < self.limits.batch_unapplied_min
+        !self.is_busy(backlog)
             // A batch as large as all those in progress does not wait for them, so the pipeline stays full.
-            || self.proposals.len() as u64 >= unapplied
-            || self.proposals.len() >= self.limits.proposals_max
+            || waiting.commands as u64 >= unapplied
+            || waiting.commands >= self.limits.proposals_max
             || waiting.bytes >= BYTES_MAX.min(self.limits.proposals_bytes_max)
-            // The log is written anyway, as for the proposals that followers forward.
+            // The log is written anyway, as for a membership change.
             || backlog.last != waiting.after
             || now >= waiting.until
     }
 
-    /// Removes the proposals.
+    /// Removes the messages of followers.
+    pub(super) fn take_forwarded(&mut self) -> Vec<Message> {
+        mem::take(&mut self.forwarded)
+    }
+
+    /// Removes the other proposals, and ends the batch.
     pub(super) fn take(&mut self) -> Vec<QueuedProposal> {
         self.waiting = None;
         mem::take(&mut self.proposals)
@@ -96,6 +140,7 @@ impl NextBatch {
 mod tests {
     use std::time::Duration;
 
+    use raft_core::{ClusterId, ForwardingId, GroupId, Incarnation, NodeId, ProposeId, Round, Rpc};
     use tokio::sync::oneshot;
 
     use super::*;
@@ -147,6 +192,36 @@ mod tests {
             assert_eq!(batch.take().len(), count);
             assert!(!batch.is_due(BUSY, START));
         }
+    }
+
+    #[test]
+    fn proposals_of_followers_join_the_batch_of_a_busy_leader_and_introductions_do_not() {
+        let message = |term| {
+            let id = ProposeId { forwarding: ForwardingId(1), number: 1 };
+            let body =
+                Body::Propose(Propose { id, round: Round(1), commands: vec!["a".into(); 19] });
+            Message {
+                cluster: ClusterId(1),
+                group: GroupId(0),
+                from: NodeId(2),
+                from_incarnation: Incarnation(1),
+                to: NodeId(1),
+                to_incarnation: None,
+                rpc: Rpc::new(Term(term), body).unwrap(),
+            }
+        };
+        let mut batch = NextBatch::new(QueueLimits::default());
+        assert!(batch.add_forwarded(message(0), BUSY, START).is_some());
+        assert!(
+            batch
+                .add_forwarded(message(1), Backlog { applied: BUSY.last, ..BUSY }, START)
+                .is_some()
+        );
+        assert!(batch.add_forwarded(message(1), BUSY, START).is_none());
+        assert!(!batch.is_due(BUSY, START));
+        add(&mut batch, 1, 10, START);
+        assert!(batch.is_due(BUSY, START));
+        assert_eq!(batch.take_forwarded(), [message(1)]);
     }
 
     #[test]

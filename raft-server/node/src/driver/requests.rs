@@ -85,6 +85,9 @@ impl Driver {
 
     /// All proposals are one input, so that they are persisted and sent together.
     fn step_proposals(&mut self) {
+        for message in self.next_batch.take_forwarded() {
+            self.step_message(message);
+        }
         let queued = self.next_batch.take();
         if queued.is_empty() {
             return;

@@ -21,7 +21,7 @@ pub struct QueueLimits {
     pub proposals_max: usize,
     /// Bytes of commands in the queue in front of the driver.
     pub proposals_bytes_max: u64,
-    /// How long a busy leader lets a proposal wait for others, to append them together. That saves
+    /// How long a busy leader lets a proposal wait for others, also a forwarded one, to persist them together. That saves
     /// syncs, messages and CPU time. The wait ends earlier once the leader is no longer busy, or as many
     /// proposals wait as it has entries that are not applied. With zero no proposal waits.
     pub batch_delay_max: Duration,
