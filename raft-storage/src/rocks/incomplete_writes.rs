@@ -29,8 +29,9 @@ const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
 /// What a disk writes as a whole.
 const SECTOR_BYTES: usize = 512;
-/// More than RocksDB appends to a manifest with one sync: a record for each column family, and for each job that waits.
-const MANIFEST_WRITE_BYTES_MAX: usize = 2 * BLOCK_BYTES;
+/// The most that is cut from a manifest if intact records are part of it. It covers the records of a few flushes. Damage
+/// further from the end is refused: RocksDB would open an old state, and delete the newer table files.
+const MANIFEST_WRITE_BYTES_MAX: usize = 4 << 10;
 
 /// How many records a file gets with one sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -147,7 +148,7 @@ fn after_damage(file: &mut File, record_at: u64, records: RecordsPerSync) -> io:
     let begin = usize::try_from(record_at - block_at).expect("it is within a block");
     let is_last = (begin + 1..rest.len()).find(begins_record).is_none_or(|next| {
         records == RecordsPerSync::Several
-            && rest.len() - next <= MANIFEST_WRITE_BYTES_MAX
+            && rest.len() - begin <= MANIFEST_WRITE_BYTES_MAX
             && has_unwritten_sector(&rest[..next], begin)
     });
     Ok(if is_last { End::Incomplete(record_at) } else { End::Damaged(record_at) })
@@ -228,7 +229,7 @@ mod tests {
         for lost in [BLOCK_BYTES - 256..BLOCK_BYTES, BLOCK_BYTES - 1024..BLOCK_BYTES - 512] {
             assert_eq!(length_without(lost.clone(), 130, Several), Some(lost.start as u64));
             assert_eq!(length_without(lost.clone(), 130, One), None);
-            assert_eq!(length_without(lost.clone(), 500, Several), None, "not the last write");
+            assert_eq!(length_without(lost.clone(), 146, Several), None, "not the last write");
             assert_eq!(
                 length_without(lost.start + 9..lost.end, 130, Several),
                 None,

@@ -47,6 +47,10 @@ impl SyncSpeed {
             // The first sync after a start decides. A table file also waits for other threads, so one proves little.
             let weight = if self.has_been_quick || is_table { 1 } else { SLOW_WRITES };
             self.slow_writes = self.slow_writes.saturating_add(weight);
+            // A single sync may still count as quick, and would bring the table files back at once.
+            if is_table && self.slow_writes >= SLOW_WRITES {
+                self.stalled_until = Some(now + STALLED_TIME);
+            }
         } else if is_table || time <= QUICK_WRITE_MAX {
             (self.slow_writes, self.has_been_quick) = (0, true);
         }
