@@ -9,7 +9,7 @@ use raft_testkit::node_swarm::{NodePlan, NodeSwarm, Workload};
 use raft_testkit::trace::record::RecordKind;
 
 /// Enough runs that every kind of event happens.
-const RUNS: u64 = 100;
+const RUNS: u64 = 130;
 
 #[test]
 fn nodes_keep_the_rules_whatever_fails() {

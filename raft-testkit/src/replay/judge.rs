@@ -337,11 +337,24 @@ fn contradiction(run: &Run) -> Option<String> {
     let is_missed = |gap: &Range<u64>| {
         run.start < TOLERANCE
             && !waits_at_follower(&run.trace, gap)
+            && !makes_no_request(&run.trace, gap)
             && gap.end >= gap.start + nanos(WRITE_GAP)
             && !outages().any(|it| start + it.began < gap.end && gap.start < start + it.ended)
     };
     let titles: Vec<_> = run.incidents.iter().map(|it| (it.time, &it.title)).collect();
     gaps.find(is_missed).map(|gap| format!("no outage at {gap:?}: {titles:?}"))
+}
+
+/// Whether half of a gap lies between one response to the only client and its next request.
+fn makes_no_request(trace: &Trace, gap: &Range<u64>) -> bool {
+    let mut done = None;
+    trace.records.iter().filter(|it| (gap.start..=gap.end).contains(&it.time)).any(|record| {
+        if matches!(record.kind, RecordKind::CommandDone { .. }) {
+            done = Some(record.time);
+        }
+        matches!(record.kind, RecordKind::CommandStarted { .. })
+            && done.take().is_some_and(|done| gap.start + 2 * (record.time - done) >= gap.end)
+    })
 }
 
 /// Whether the only client spent half of a gap waiting for nodes that did not lead. The cluster may have served then.
