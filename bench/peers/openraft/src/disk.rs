@@ -7,6 +7,7 @@ use std::path::Path;
 
 /// What the id and the frame of an empty command take.
 const RECORD_BYTES: usize = 32;
+const PAGE_BYTES: usize = 4 << 10;
 const FILE_BYTES: usize = 4 << 20;
 
 /// A ring of records that are never read. It is written in advance, so that a sync changes no metadata.
@@ -17,9 +18,13 @@ pub struct Disk {
 
 impl Disk {
     pub fn create(directory: &Path) -> io::Result<Self> {
-        let mut disk = Self { file: tempfile::tempfile_in(directory)?, offset: 0 };
-        disk.sync(FILE_BYTES / RECORD_BYTES)?;
-        Ok(disk)
+        let file = tempfile::tempfile_in(directory)?;
+        // After one large write, Linux would cache the file in large pages, and walk a whole one with each sync.
+        for offset in (0..FILE_BYTES).step_by(PAGE_BYTES) {
+            file.write_all_at(&[0; PAGE_BYTES], offset as u64)?;
+        }
+        file.sync_all()?;
+        Ok(Self { file, offset: 0 })
     }
 
     /// Makes so many records durable, and at least one.
