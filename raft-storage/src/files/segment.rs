@@ -24,7 +24,7 @@ impl Segment {
         let path = directory.join(format!("{number:08}"));
         let create = || {
             let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
-            file.sync_all()?;
+            // The file itself is synced with its first batch.
             File::open(directory)?.sync_all()?;
             Ok(file)
         };
