@@ -106,6 +106,21 @@ fn follower_that_requests_the_read_index_gets_the_round() {
 }
 
 #[test]
+fn request_of_a_follower_confirms_its_read_only_if_it_and_the_leader_are_a_quorum() {
+    for (size, needs_round) in [(3, false), (5, true)] {
+        let cluster = Cluster::new(size).follower_reads(FollowerReads::ReadIndex);
+        let mut c = thrifty(cluster.config(|settings| settings.read_requests_confirm = true));
+        c.read(1);
+        c.deliver_all();
+        let read = c.read(3);
+        c.deliver(raft_testkit::read_index());
+        assert_eq!(!asked(&c).is_empty(), needs_round, "{size} voters");
+        c.deliver_all();
+        c.expect(read).is_read_ready();
+    }
+}
+
+#[test]
 fn round_in_a_joint_configuration_is_sent_to_a_majority_of_each_set() {
     let mut c = thrifty(Cluster::new(3).spares(2));
     for learner in [4, 5] {

@@ -59,6 +59,11 @@ pub struct Settings {
     /// `heartbeat_interval` reach every follower, and so does the first round after a commit.
     /// Default: `None`, every follower gets every round.
     pub thrifty_round_timeout: Option<Duration>,
+    /// Whether a leader returns the read index to a follower without a round of heartbeats, if the two are a quorum. The
+    /// request shows that the follower was in the leader's term after its reads began, which is all that its response to a
+    /// heartbeat would show. With three voters, a read at a follower then takes one round trip instead of two or more.
+    /// Default: `false`.
+    pub read_requests_confirm: bool,
     /// Whether uncommitted proposals stay pending for up to two election timeouts when their leader is lost: at a
     /// leader that learns of a later term, and at a follower that has forwarded them. Those that the next leader
     /// commits get their output, and those that it lacks are refused, so that a retry is safe. A forwarded command
@@ -171,6 +176,7 @@ impl Default for Settings {
             check_quorum: true,
             urgent_heartbeats: false,
             thrifty_round_timeout: None,
+            read_requests_confirm: false,
             awaits_outcomes: false,
             first_election: FirstElection::Majority,
             follower_reads: FollowerReads::Redirect,

@@ -67,7 +67,8 @@ recorded! {
     Settings {
         election_timeout_min, heartbeat_interval, storage_stall_timeout, pre_vote, check_quorum,
         first_election, follower_reads, follower_proposals, lease, urgent_heartbeats,
-        thrifty_round_timeout, awaits_outcomes, commit_notification, apply_failure, compaction,
+        thrifty_round_timeout, read_requests_confirm since 2 = false,
+        awaits_outcomes, commit_notification, apply_failure, compaction,
         limits,
     }
 }

@@ -78,13 +78,22 @@ impl ReadConfirmations {
                     }
                 }
             }
+            // Its sender is still in the leader's term, after the reads that have arrived there.
+            Body::ReadIndex(_) => {
+                for read in &mut self.reads {
+                    if (read.reader, read.leader, read.term) == (from, to, term)
+                        && !read.acknowledged_by.contains(&from)
+                    {
+                        read.acknowledged_by.push(from);
+                    }
+                }
+            }
             Body::PreVote(_)
             | Body::PreVoteResponse(_)
             | Body::RequestVote(_)
             | Body::RequestVoteResponse(_)
             | Body::TimeoutNow(_)
             | Body::TimeoutNowResponse(_)
-            | Body::ReadIndex(_)
             | Body::ReadIndexResponse(_)
             | Body::Propose(_)
             | Body::ProposeResponse(_) => {}

@@ -282,6 +282,7 @@ fn settings(choices: &mut Choices<'_>) -> Settings {
         settings.follower_proposals = FollowerProposals::Forward;
     }
     settings.awaits_outcomes = settings.pre_vote;
+    settings.read_requests_confirm = settings.check_quorum;
     settings.thrifty_round_timeout = settings.check_quorum.then_some(Duration::from_millis(3));
     settings.compaction.kept_entries_max = 4;
     settings.limits.append_entries_max = 4;

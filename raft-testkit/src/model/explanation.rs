@@ -140,6 +140,7 @@ impl Server {
             }
             Body::ReadIndex(request) if self.is_leader() => {
                 self.begin_read(Reader::Server(message.from, request.id), false);
+                self.count_request(sender);
             }
             Body::ReadIndexResponse(response) => {
                 if let Some(read_index) = response.read_index {

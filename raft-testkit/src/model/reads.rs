@@ -30,6 +30,15 @@ impl Server {
         });
     }
 
+    /// The request that began the last read is of this term. Its sender was in this term after its own reads had begun.
+    pub(super) fn count_request(&mut self, sender: Peer) {
+        if let Some(Read { confirmation: Confirmation::Round { acknowledged_by, .. }, .. }) =
+            self.reads.last_mut()
+        {
+            acknowledged_by.push(sender);
+        }
+    }
+
     /// A server responds to an append of the leader.
     pub(super) fn count_round(&mut self, follower: Peer, round: Round) {
         let term = self.current_term;

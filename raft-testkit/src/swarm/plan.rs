@@ -325,6 +325,7 @@ impl NodeSettings {
             4096 => Some(Duration::from_millis(20)),
             _ => None,
         };
+        settings.read_requests_confirm = self.entries == 4096;
         settings.commit_notification = self.spread;
         settings.apply_failure = self.policy;
         settings.limits.append_entries_max = self.entries;

@@ -297,8 +297,7 @@ impl Leader {
             return;
         }
         if commit::has_committed_in_term(state) {
-            self.reads.register_peer(from, id);
-            self.confirm_reads(state);
+            self.confirm_read_of_peer(state, from, id);
         } else {
             respond_to_read_index(state, from, id, None);
         }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::Leader;
 use crate::role::leader::read_index::{Confirmation, Reader, Spared, respond_to_read_index};
 use crate::state::NodeState;
+use crate::types::{LogIndex, NodeId, ReadIndexId};
 
 impl Leader {
     /// Completes the reads that a quorum has confirmed, and begins the round that confirms the next
@@ -22,6 +23,28 @@ impl Leader {
             if let Some(confirmation) = self.reads.finish_round() {
                 self.complete(state, confirmation);
             }
+        }
+    }
+
+    /// A member of this term requests the read index, and an entry of this term is committed.
+    pub(super) fn confirm_read_of_peer(
+        &mut self,
+        state: &mut NodeState,
+        from: NodeId,
+        id: ReadIndexId,
+    ) {
+        // A new incarnation has not acknowledged an entry, and may have forgotten a vote.
+        let is_confirmed = state.config().read_requests_confirm
+            && self.progress().get(&from).is_some_and(|it| it.match_index > LogIndex::ZERO)
+            && state.membership().is_quorum(|voter| voter == from || voter == state.id());
+        if is_confirmed {
+            if self.announced_commit != state.commit_index() {
+                self.replication.send_heartbeat_to(state, from);
+            }
+            respond_to_read_index(state, from, id, Some(state.commit_index()));
+        } else {
+            self.reads.register_peer(from, id);
+            self.confirm_reads(state);
         }
     }
 

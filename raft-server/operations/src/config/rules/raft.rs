@@ -40,6 +40,7 @@ fn mapped(settings: &Settings) -> RaftSettings {
     raft.follower_reads = FollowerReads::ReadIndex;
     raft.urgent_heartbeats = true;
     raft.thrifty_round_timeout = Some(THRIFTY_ROUND_TIMEOUT);
+    raft.read_requests_confirm = true;
     raft.awaits_outcomes = true;
     if settings.forward_writes.unwrap_or(FORWARD_WRITES) {
         raft.follower_proposals = FollowerProposals::Forward;
