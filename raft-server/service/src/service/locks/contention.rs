@@ -38,6 +38,8 @@ use crate::service::watches::response::SharedResponse;
 const DEFAULT_TTL: i64 = 60;
 /// The attempts to write a key while the cluster is unavailable.
 const ATTEMPTS_MAX: usize = 5;
+/// The same with those whose leader was lost. Each of these may have written a key that only a later success withdraws.
+const UNKNOWN_ATTEMPTS_MAX: usize = 100;
 
 /// Deletes the key of a contender whose call fails.
 struct Withdrawal(Option<Written>);
@@ -218,9 +220,13 @@ impl Locks {
         &self,
         step: impl Fn() -> F,
     ) -> Result<T, Error> {
-        for _ in 1..ATTEMPTS_MAX {
+        let mut attempts = 1;
+        for _ in 1..UNKNOWN_ATTEMPTS_MAX {
             match step().await {
-                Err(error) if error.code() == Code::Unavailable => {}
+                Err(error) if error == Error::LEADER_FAILED => {}
+                Err(error) if error.code() == Code::Unavailable && attempts < ATTEMPTS_MAX => {
+                    attempts += 1
+                }
                 ended => return ended,
             }
             self.pause_before_attempt().await?;
