@@ -2,16 +2,24 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::fmt;
 
 use crate::recorded::{Decoder, Encoder, Malformed, Recorded};
 use crate::types::NodeId;
 
 /// A map for what every message looks up. With the few members of a cluster, a list is quicker to search and to
 /// iterate than a `BTreeMap`. It has the same order and the same recorded form.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct NodeMap<V> {
     /// Strictly ascending by node.
     pairs: Vec<(NodeId, V)>,
+}
+
+/// As a map: the exhaustive search finds states that differ only in the names of nodes by this text.
+impl<V: fmt::Debug> fmt::Debug for NodeMap<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
 }
 
 impl<V> NodeMap<V> {
