@@ -262,6 +262,9 @@ impl Driver {
         self.step_requests(&mut arrivals);
         let is_idle = self.spare_memory.on_cycle(&mut self.core, self.now);
         self.step_tick();
+        if self.handover.is_in_progress() {
+            self.step_forwarded();
+        }
         self.step_handover();
         self.step_announcements();
         self.step_replay();
@@ -416,6 +419,9 @@ impl Driver {
                     self.next_batch.add_forwarded(message, Backlog::of(&self.core), self.now)
             {
                 self.step_message(message);
+            }
+            if self.handover.is_in_progress() {
+                self.step_forwarded();
             }
         }
         for peer in arrivals.unreachable.drain(..) {

@@ -43,6 +43,11 @@ pub(super) enum Next {
 }
 
 impl Handover {
+    /// Then no forwarded command may wait for a batch: it needs its response before the term ends.
+    pub(super) const fn is_in_progress(&self) -> bool {
+        self.transfer.is_some()
+    }
+
     /// When a request that waits is sent in any case.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         self.transfer.as_ref().filter(|it| it.request.is_some()).map(|it| it.deadline)

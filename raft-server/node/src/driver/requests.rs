@@ -83,11 +83,15 @@ impl Driver {
         }
     }
 
-    /// All proposals are one input, so that they are persisted and sent together.
-    fn step_proposals(&mut self) {
+    pub(super) fn step_forwarded(&mut self) {
         for message in self.next_batch.take_forwarded() {
             self.step_message(message);
         }
+    }
+
+    /// All proposals are one input, so that they are persisted and sent together.
+    fn step_proposals(&mut self) {
+        self.step_forwarded();
         let queued = self.next_batch.take();
         if queued.is_empty() {
             return;
