@@ -112,6 +112,7 @@ pub async fn start<M, P>(
         peer = %transport.as_ref().map_or(config.listen.peer, |it| it.local_addr()),
         client = %client.map_or_else(|| "off".to_owned(), |it| it.to_string()),
         http = %http.as_ref().map_or_else(|| "off".to_owned(), |http| http.address.to_string()),
+        memory_bytes = config.memory.bytes(),
         data = %config.data_dir.display(), "started"
     );
     if let (Some(directory), Some(transport)) = (directory, &transport) {
