@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use raft_core::ports::Transport;
-use raft_core::{Body, Effect, HaltReason, Input, Timestamp};
+use raft_core::{Effect, HaltReason, Input, Timestamp};
 use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ use super::handover::Handover;
 use super::health_watch::HealthWatch;
 use super::incidents::Incidents;
 use super::next_apply::{LogProgress, NextApply};
-use super::next_batch::{Backlog, NextBatch};
+use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
@@ -48,7 +48,7 @@ use crate::threads::log_reader::ReadTask;
 const TARGET: &str = "raft_server::node::driver";
 
 /// With more pending requests the load is not low.
-const INLINE_REQUESTS_MAX: usize = 8;
+pub(super) const INLINE_REQUESTS_MAX: usize = 8;
 
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
@@ -73,7 +73,7 @@ pub(crate) struct Driver {
     pub(super) taken_commands: Vec<oneshot::Sender<()>>,
     pub(super) next_batch: NextBatch,
     next_apply: NextApply,
-    announcements: Announcements,
+    pub(super) announcements: Announcements,
     spare_memory: SpareMemory,
     pub(super) requests: PendingRequests,
     pub(super) forwarding: Forwarding,
@@ -407,64 +407,6 @@ impl Driver {
         for request in arrivals.snapshot_requests.drain(..) {
             self.snapshots.request(request, self.core.applied_index(), &mut self.threads);
         }
-    }
-
-    fn step_messages(&mut self, arrivals: &mut Arrivals) {
-        self.counters.messages_received.add(arrivals.messages.len() as u64);
-        self.drop_entries_over_budget(arrivals);
-        for message in arrivals.messages.drain(..) {
-            // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
-            if !matches!(message.body(), Body::InstallSnapshot(_))
-                && let Some(message) =
-                    self.next_batch.add_forwarded(message, Backlog::of(&self.core), self.now)
-            {
-                self.step_message(message);
-            }
-            if self.handover.is_in_progress() {
-                self.step_forwarded();
-            }
-        }
-        for peer in arrivals.unreachable.drain(..) {
-            self.step(Input::PeerUnreachable(peer));
-        }
-    }
-
-    fn step_tick(&mut self) {
-        if self.schedule.is_some() {
-            while let Some(input) = self.scheduled_input() {
-                self.step_in_turn(input);
-            }
-            return;
-        }
-        let simulation = self.clock.host().simulation();
-        if self.core.deadline() <= self.now
-            && !self.is_muted()
-            && simulation.is_none_or(|host| host.may_tick())
-        {
-            self.step_in_turn(Input::Tick);
-        }
-    }
-
-    /// Comes after all steps that may send an append.
-    fn step_announcements(&mut self) {
-        let is_busy = self.requests.proposals() > INLINE_REQUESTS_MAX;
-        let followers = self.announcements.take_due(&self.core, self.now, is_busy);
-        // A tick that is still due was withheld by the host.
-        if !followers.is_empty()
-            && self.core.deadline() > self.now
-            && self.has_timers()
-            && !self.is_resting()
-            && self.schedule.as_mut().is_none_or(|schedule| schedule.admit_announcement())
-        {
-            followers.into_iter().for_each(|follower| self.core.announce_commit(follower));
-            self.step(Input::Tick);
-        }
-    }
-
-    fn step_in_turn(&mut self, input: Input) {
-        // A leader compacts its log with its ticks.
-        self.snapshots.limit_log(&mut self.core, self.clock.host());
-        self.step(input);
     }
 
     /// Publishes the leadership if it has changed, and the status if it was requested. Admin

@@ -7,6 +7,7 @@ use raft_core::{Body, Input, LogId, Message, Refusal, RoleKind};
 use tokio::sync::oneshot;
 
 use super::cycle::Driver;
+use super::next_batch::Backlog;
 use super::surroundings::surroundings;
 use crate::error::StopReason;
 use crate::life::Surroundings;
@@ -18,6 +19,26 @@ const WAITING_TIMEOUTS: u32 = 4;
 const WAITING_MAX: usize = 64;
 
 impl Driver {
+    pub(super) fn step_messages(&mut self, arrivals: &mut Arrivals) {
+        self.counters.messages_received.add(arrivals.messages.len() as u64);
+        self.drop_entries_over_budget(arrivals);
+        for message in arrivals.messages.drain(..) {
+            // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
+            if !matches!(message.body(), Body::InstallSnapshot(_))
+                && let Some(message) =
+                    self.next_batch.add_forwarded(message, Backlog::of(&self.core), self.now)
+            {
+                self.step_message(message);
+            }
+            if self.handover.is_in_progress() {
+                self.step_forwarded();
+            }
+        }
+        for peer in arrivals.unreachable.drain(..) {
+            self.step(Input::PeerUnreachable(peer));
+        }
+    }
+
     /// Steps the core with a message of a peer, and with those that have waited for it.
     pub(super) fn step_message(&mut self, message: Message) {
         self.end_adoption();

@@ -27,6 +27,7 @@ mod spare_memory;
 mod stop;
 mod stored_commit;
 mod surroundings;
+mod ticks;
 mod waiting;
 
 pub(crate) use connections::Connections;

@@ -1,5 +1,6 @@
 //! Replication of the log to each follower (Raft §5.3).
 
+mod announcement;
 mod contact;
 mod declined;
 mod members;
@@ -139,16 +140,6 @@ impl Replication {
     pub(super) fn send_heartbeat_to(&mut self, state: &mut NodeState, peer: NodeId) {
         if let Some(progress) = self.progress.get_mut(&peer) {
             send_heartbeat(state, peer, progress, self.round);
-        }
-    }
-
-    /// Sends one follower the commit index. Unlike a heartbeat, the append names no entry that was not sent yet.
-    pub(super) fn send_commit_to(&self, state: &mut NodeState, peer: NodeId) {
-        if let Some(progress) = self.progress.get(&peer)
-            && let Some(index) = progress.announceable_commit(state.commit_index())
-            && let Some(term) = state.log().term_at(index)
-        {
-            send_append(state, peer, LogId::new(term, index), Entries::new(), self.round);
         }
     }
 
