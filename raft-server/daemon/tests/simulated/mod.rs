@@ -72,6 +72,8 @@ use self::processes::{Case, Processes};
 
 /// Seeds without `CLIENT_SEEDS`.
 const SEEDS_DEFAULT: u64 = 20;
+/// The same with watches and leases. Few runs have a watch across a snapshot.
+const SERVICE_SEEDS: u64 = 40;
 
 #[test]
 fn clients_see_one_history_whatever_fails() {
@@ -116,7 +118,7 @@ fn clients_see_one_history_whatever_fails() {
 #[test]
 fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
     let processes = Processes::new();
-    let seeds = std::env::var("CLIENT_SEEDS").map_or(SEEDS_DEFAULT, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("CLIENT_SEEDS").map_or(SERVICE_SEEDS, |seeds| seeds.parse().unwrap());
     let (case, total) =
         (|seed| Case { has_services: true, ..Case::of_seed(seed) }, Mutex::new(Counts::new()));
     let failed = lowest_failure(&(0..seeds), |seed| {
@@ -130,7 +132,7 @@ fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
     let total = total.into_inner().unwrap();
     println!("{total:?}");
     let missing = services::SITUATIONS.iter().find(|it| !total.contains_key(**it));
-    assert!(seeds < SEEDS_DEFAULT || missing.is_none(), "no run has reached {missing:?}");
+    assert!(seeds < SERVICE_SEEDS || missing.is_none(), "no run has reached {missing:?}");
 }
 
 #[test]
