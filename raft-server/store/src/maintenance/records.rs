@@ -55,15 +55,19 @@ impl Records {
 
     /// Returns when the next step is due.
     pub(crate) fn step(&mut self, database: &Database) -> Duration {
-        if let Err(error) = self.try_step(database) {
-            tracing::warn!(target: TARGET, %error, "replaced records could not be removed, trying again later");
-            return PAUSE;
+        match self.try_step(database).and_then(|()| values::merge_small_files(database)) {
+            Ok(true) => return Self::INTERVAL,
+            Ok(false) => {
+                tracing::warn!(target: TARGET, "small files of values could not be merged; is there free disk space?");
+            }
+            Err(error) => {
+                tracing::warn!(target: TARGET, %error, "replaced records could not be removed, trying again later");
+            }
         }
-        Self::INTERVAL
+        PAUSE
     }
 
     fn try_step(&mut self, database: &Database) -> Result<(), ReadError> {
-        values::merge_small_files(database)?;
         let writes = database.db().latest_sequence_number();
         let is_busy = writes - std::mem::replace(&mut self.writes, writes) > BUSY_WRITES;
         self.pause_left = self.pause_left.saturating_sub(1);

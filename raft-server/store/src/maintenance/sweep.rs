@@ -56,6 +56,8 @@ pub(crate) struct Sweep {
     runs: VecDeque<Run>,
     /// One of them could not be freed, so the parts go first.
     has_failed_run: bool,
+    /// The last step had no effect.
+    has_just_failed: bool,
     /// Steps without an effect since the last one that had one.
     failures: u32,
 }
@@ -86,6 +88,7 @@ impl Sweep {
             pass: None,
             runs: VecDeque::new(),
             has_failed_run: false,
+            has_just_failed: false,
             failures: 0,
         }
     }
@@ -99,7 +102,7 @@ impl Sweep {
             Err(error) => error.to_string(),
         };
         let pause = PAUSE_MIN.saturating_mul(1 << self.failures.min(16)).min(PAUSE_MAX);
-        self.failures += 1;
+        (self.failures, self.has_just_failed) = (self.failures + 1, true);
         tracing::warn!(
             target: TARGET, pause = %Readable(pause),
             "superseded versions could not be removed, trying again later: {reason}"
@@ -123,12 +126,15 @@ impl Sweep {
             self.pass = None;
         }
         let Some(pass) = &mut self.pass else { return self.begin(database, compact_revision) };
-        if self.has_failed_run
-            && pass.parts.is_empty()
-            && pass.revision < database.holds().release_before(compact_revision)
+        if std::mem::take(&mut self.has_just_failed)
+            && values::released_bytes(database, pass.revision)?
+                < values::released_bytes(
+                    database,
+                    database.holds().release_before(compact_revision),
+                )?
         {
             // The later compaction may have released whole files, whose deletion needs no space.
-            (self.pass, self.has_failed_run) = (None, false);
+            self.pass = None;
             return Ok(Step::AGAIN);
         }
         if !self.runs.is_empty() && (!self.has_failed_run || pass.parts.is_empty()) {
@@ -154,6 +160,7 @@ impl Sweep {
             }
             failed => {
                 pass.parts.rotate_left(1);
+                self.has_failed_run = false;
                 failed.map(|_| Step::NothingFreed)
             }
         }
@@ -201,7 +208,6 @@ impl Sweep {
             request.is_full = !request.has_begun || request.compact_revision <= revision;
         }
         let scope = if self.is_full() { Scope::Full } else { Scope::Sampled };
-        self.has_failed_run = false;
         self.runs = values::due(database, revision, self.is_full())?.into();
         self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
         self.held_pauses = 0;

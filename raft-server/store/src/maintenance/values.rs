@@ -79,16 +79,21 @@ pub(super) fn due(
     Ok(runs)
 }
 
-/// Merges the run with the most files, if there are too many. Small write buffers lead to that.
-pub(crate) fn merge_small_files(database: &Database) -> Result<(), ReadError> {
+/// Merges the run with the most files, if there are too many. Small write buffers lead to that. Returns false if
+/// RocksDB has not merged them.
+pub(crate) fn merge_small_files(database: &Database) -> Result<bool, ReadError> {
     if database.property(VALUES, "rocksdb.num-files-at-level1") > FILES_MAX {
         let run_bytes = (8 * database.size_bytes() / FILES_MAX).clamp(RUN_BYTES, MERGED_BYTES_MAX);
-        let runs = runs(database, run_bytes)?;
-        if let Some(run) = runs.iter().max_by_key(|run| run.files).filter(|run| run.files > 1) {
+        let most = runs(database, run_bytes)?.into_iter().max_by_key(|run| run.files);
+        if let Some(run) = most.filter(|run| run.files > 1) {
             run.rewrite(database);
+            let left = runs(database, 0)?
+                .into_iter()
+                .filter(|it| (run.first..=run.last).contains(&it.first));
+            return Ok(left.map(|it| it.files).sum::<usize>() < run.files);
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 impl Run {
