@@ -105,6 +105,16 @@ fn format_changes_with_the_first_large_value_after_the_permission_and_never_fall
 }
 
 #[test]
+fn first_command_of_etcd_after_the_permission_changes_the_format() {
+    let mut store = TestStore::new();
+    for is_permitted in [false, true] {
+        store.run_etcd(Op::Begin(Empty {}));
+        assert_eq!(store.reader().database().value_numbers().is_enabled(), is_permitted);
+        store.reader().permit_values_apart();
+    }
+}
+
+#[test]
 fn deletion_reads_no_value_and_its_compaction_frees_all() {
     let mut store = with_values(100).reopened();
     let read = count(PerfMetric::BlockReadByte, || store.delete(KeyRange::all()));

@@ -234,6 +234,8 @@ impl KvStateMachine {
         rules: &'static Rules,
     ) -> Result<Bytes, StorageFailure> {
         self.upgrade()?;
+        // The switch takes several syncs, which would otherwise delay a write at an arbitrary time.
+        self.keep_values_apart()?;
         let command = store::Command::from_bytes(bytes).unwrap_or_default();
         let requests_digest = matches!(command.op, Some(Op::Check(_)));
         let output = if let Some(Op::Checked(checked)) = &command.op
