@@ -34,6 +34,8 @@ pub struct Allocator;
 unsafe extern "C" {
     /// Returns the memory that belongs to no thread's heap to the system.
     safe fn mi_collect(force: bool);
+    /// Every block is aligned to a word.
+    safe fn mi_malloc(bytes: usize) -> *mut u8;
 }
 
 impl Allocator {
@@ -93,6 +95,9 @@ const fn is_small(bytes: usize) -> bool {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if is_small(layout.size()) && layout.align() <= align_of::<usize>() {
+            return mi_malloc(layout.size());
+        }
         // SAFETY: the caller's contract is passed on.
         unsafe {
             if is_small(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) }
