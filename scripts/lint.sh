@@ -83,7 +83,7 @@ lint_python() {
 
 lint_go() {
     if find_go "$target_dir"; then
-        check gofmt "$#" test -z "$(gofmt -l "$@" | tee /dev/stderr)"
+        check gofmt "$#" test -z "$(gofmt -l "$@" | tee -a /dev/stderr)"
         check "go vet" "$#" in_each_directory run_go_vet "$@"
     else
         skip "go vet" "Go $go_version is missing. Put it on PATH, or micromamba, which then installs it"

@@ -38,7 +38,8 @@ use crate::service::watches::response::SharedResponse;
 const DEFAULT_TTL: i64 = 60;
 /// The attempts to write a key while the cluster is unavailable.
 const ATTEMPTS_MAX: usize = 5;
-/// The same with those whose leader was lost. Each of these may have written a key that only a later success withdraws.
+/// The same with those whose leader was lost. Each of these may have written a key that stays in the queue until a
+/// later attempt succeeds, or its lease ends.
 const UNKNOWN_ATTEMPTS_MAX: usize = 100;
 
 /// Deletes the key of a contender whose call fails.
