@@ -213,3 +213,21 @@ fn range_in_a_transaction_does_not_step_over_each_deleted_key() {
     let skipped = count(PerfMetric::InternalDeleteSkippedCount, || store.run_etcd(Op::Txn(txn)));
     assert!(skipped < KEYS / 10, "{skipped} deleted keys");
 }
+
+/// Lookups in the order of the keys would take a read of the disk each.
+#[test]
+fn captured_files_verify_their_values_without_lookups() {
+    let mut store = with_values(20);
+    let mut captured = store.machine.capture_files().unwrap();
+    let looked_up =
+        count(PerfMetric::GetReadBytes, || drop(captured.read_to_end(usize::MAX).unwrap()));
+    assert!(looked_up < VALUE_BYTES as u64, "{looked_up} bytes");
+
+    let database = store.reader().database();
+    let path = database.path().join(files(&database).first().unwrap().trim_start_matches('/'));
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[VALUE_BYTES / 2] ^= 1;
+    std::fs::write(path, bytes).unwrap();
+    let failure = store.machine.capture_files().unwrap().read_to_end(usize::MAX).unwrap_err();
+    assert!(failure.reason.contains("checksum"), "{failure}");
+}

@@ -20,20 +20,22 @@ use crate::storage::identity;
 /// this disk must not spread to other nodes.
 pub(crate) struct CheckpointFiles {
     files: CapturedFiles,
-    /// The key from which on the default column family is not verified.
-    unverified: Option<Vec<u8>>,
+    /// The column families that are read in their own order after the records, each from a key on.
+    unverified: Vec<(&'static str, Vec<u8>)>,
     /// Owns the directory, and is dropped after the files.
     records: CapturedState,
 }
 
 impl CheckpointFiles {
-    pub(crate) fn new(records: CapturedState) -> Result<Self, StorageFailure> {
+    pub(crate) fn new(mut records: CapturedState) -> Result<Self, StorageFailure> {
         let mut label = Vec::new();
         Writer::default().header(records.header(), &mut label);
         // RocksDB appends to its other files, or replaces them.
         let is_table = |name: &str| name.ends_with(".sst");
         let files = CapturedFiles::with_owner((), records.directory(), &label, is_table)?;
-        Ok(Self { files, unverified: Some(Vec::new()), records })
+        let unverified =
+            records.skip_values().into_iter().map(|family| (family, Vec::new())).collect();
+        Ok(Self { files, unverified, records })
     }
 
     /// Reads further records. Returns false after the last ones.
@@ -41,8 +43,11 @@ impl CheckpointFiles {
         if self.records.read(buffer)? > 0 {
             return Ok(true);
         }
-        let Some(from) = &self.unverified else { return Ok(false) };
-        self.unverified = self.records.verify_from(from).map_err(StorageFailure::of)?;
+        let Some((family, from)) = self.unverified.last_mut() else { return Ok(false) };
+        match self.records.verify_from(family, from).map_err(StorageFailure::of)? {
+            Some(next) => *from = next,
+            None => drop(self.unverified.pop()),
+        }
         Ok(true)
     }
 }

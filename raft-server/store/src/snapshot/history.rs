@@ -15,7 +15,8 @@ use super::version_key;
 use crate::error::ReadError;
 use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout;
-use crate::storage::{Caching, Values, Versions, Written, version_at};
+use crate::format::value::Value;
+use crate::storage::{Values, Versions, Written, version_at};
 
 /// Where the next version is.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,6 +39,8 @@ pub(super) struct History<'a> {
     /// What was superseded or deleted at this revision or before is not part of the state: nodes remove
     /// it at different times.
     compact_revision: Revision,
+    /// `None` leaves out the values that are apart from their keys.
+    values: Option<Values<'a>>,
 }
 
 /// The end of a call: the frame is full, or there are no more versions.
@@ -48,8 +51,9 @@ impl<'a> History<'a> {
         checkpoint: &'a Db,
         family: &'a ColumnFamily<'a>,
         compact_revision: Revision,
+        values: Option<Values<'a>>,
     ) -> Self {
-        Self { checkpoint, family, compact_revision }
+        Self { checkpoint, family, compact_revision, values }
     }
 
     /// Appends the versions from `place` on until the frame is full. Returns the place after them, `None`
@@ -67,7 +71,7 @@ impl<'a> History<'a> {
             }
         }
         let mut recent = Recent::default();
-        while recent.collect(&mut versions, self.values(), self.compact_revision)? {
+        while recent.collect(&mut versions, self.values, self.compact_revision)? {
             let filled = if recent.is_complete {
                 recent.append_to(frame)?
             } else {
@@ -82,17 +86,13 @@ impl<'a> History<'a> {
         Ok(None)
     }
 
-    const fn values(&self) -> Values<'a> {
-        Values { db: self.checkpoint, caching: Caching::Once }
-    }
-
     /// Appends all versions of a key.
     fn append_all(&self, key: &[u8], frame: &mut Records) -> Result<Filled, ReadError> {
         let first =
             version_at(self.checkpoint, self.family, uncached(), key, self.compact_revision)?;
         if let Some(first) = first {
             let (version, mut record) = (first.version()?, Vec::new());
-            self.values().encode(&version, &mut record)?;
+            encode(self.values, &version, &mut record)?;
             let filled = append(key, version.modified, &record, frame)?;
             if filled.is_some() {
                 return Ok(filled);
@@ -120,7 +120,7 @@ impl<'a> History<'a> {
             let Written { key, at, version, .. } = Written::decode(key, record, None)?;
             let mut record = Vec::new();
             if let Some(version) = version {
-                self.values().encode(&version, &mut record)?;
+                encode(self.values, &version, &mut record)?;
             }
             let filled = append(key, at, &record, frame)?;
             if filled.is_some() {
@@ -147,7 +147,7 @@ impl Recent {
     fn collect(
         &mut self,
         versions: &mut Versions<'_>,
-        values: Values<'_>,
+        values: Option<Values<'_>>,
         compact_revision: Revision,
     ) -> Result<bool, ReadError> {
         self.versions.clear();
@@ -164,7 +164,7 @@ impl Recent {
             }
             let start = self.records.len();
             if let Some(version) = &written.version {
-                values.encode(version, &mut self.records)?;
+                encode(values, version, &mut self.records)?;
             }
             self.versions.push((written.at, start..self.records.len()));
             let bytes =
@@ -187,6 +187,21 @@ impl Recent {
         }
         Ok(None)
     }
+}
+
+fn encode(
+    values: Option<Values<'_>>,
+    version: &layout::Version<'_>,
+    record: &mut Vec<u8>,
+) -> Result<(), ReadError> {
+    match values {
+        Some(values) => values.encode(version, record)?,
+        None if version.value.reference().is_some() => {
+            layout::Version { value: Value::Inline(&[]), ..*version }.encode(record)
+        }
+        None => version.encode(record),
+    }
+    Ok(())
 }
 
 /// Appends a version, the record of which is empty for a deletion. Returns the place after it if the frame

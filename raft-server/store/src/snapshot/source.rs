@@ -16,9 +16,9 @@ use crate::format::engine::{ColumnFamily, Db};
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::record_keys;
 use crate::format::record_keys::{CHANGES, TABLES};
-use crate::storage::{Database, Family, OwnedDirectory, tuning};
+use crate::storage::{Caching, Database, Family, OwnedDirectory, Values, tuning};
 
-/// Memory for blocks of the checkpoint. Each block is read once.
+/// Memory for blocks of the checkpoint. Only the indexes of values are read more than once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
 /// Values are read in the order of their keys, and so from all their files in turn.
 /// It takes a sixteenth of what the process may open, within these bounds.
@@ -34,6 +34,7 @@ pub(crate) struct CapturedState {
     header: Header,
     /// Whether it has the column family of values.
     has_values: bool,
+    reads_values: bool,
     position: Position,
     writer: Writer,
     counts: Counts,
@@ -78,6 +79,7 @@ impl CapturedState {
         database.checkpoint(directory.path())?;
         Ok(Self {
             has_values: database.value_numbers().is_enabled(),
+            reads_values: true,
             header,
             position: Position::Header,
             writer: Writer::default(),
@@ -98,11 +100,23 @@ impl CapturedState {
         self.directory.path()
     }
 
-    /// Reads a frame's worth of the default column family from this key on, which has records that no section
-    /// contains. Returns the key after them. The header has been read.
-    pub(super) fn verify_from(&self, from: &[u8]) -> Result<Option<Vec<u8>>, ReadError> {
+    /// For a caller that only verifies the records: values that are apart from their keys are read as empty. Returns the
+    /// column families that are left to [verify](Self::verify_from). The default one has records that no section contains.
+    pub(super) fn skip_values(&mut self) -> Vec<&'static str> {
+        self.reads_values = false;
+        ["default"].into_iter().chain(self.has_values.then(|| Family::Values.name())).collect()
+    }
+
+    /// Reads some records of a column family from this key on. Returns the key after them. The header has been read.
+    pub(super) fn verify_from(
+        &self,
+        name: &str,
+        from: &[u8],
+    ) -> Result<Option<Vec<u8>>, ReadError> {
         let (checkpoint, _) = self.family(Family::Sessions);
-        let (mut disk, mut bytes) = (checkpoint.raw_iterator_opt(history::uncached()), 0);
+        let family = checkpoint.cf_handle(name).expect("it was opened with the checkpoint");
+        let (mut disk, mut bytes) =
+            (checkpoint.raw_iterator_cf_opt(&family, history::uncached()), 0);
         disk.seek(from);
         while let Some((key, value)) = disk.item() {
             if bytes >= VERIFIED_BYTES {
@@ -148,7 +162,9 @@ impl CapturedState {
     /// The versions of the next frame, and the position after them.
     fn versions(&self, next: &Place) -> Result<(Records, Position), ReadError> {
         let (checkpoint, family) = self.family(Family::Versions);
-        let history = History::new(checkpoint, &family, self.header.state.compact_revision);
+        let values =
+            self.reads_values.then_some(Values { db: checkpoint, caching: Caching::Fills });
+        let history = History::new(checkpoint, &family, self.header.state.compact_revision, values);
         let mut records = Records::new(Section::Versions);
         let position = match history.append(next, &mut records)? {
             Some(next) => Position::Versions(next),
@@ -232,6 +248,8 @@ fn open(directory: &OwnedDirectory, has_values: bool) -> Result<Db, ReadError> {
     let files = getrlimit(Resource::Nofile).current.and_then(|it| i32::try_from(it / 16).ok());
     options.set_max_open_files(files.unwrap_or(i32::MAX).clamp(OPEN_FILES.0, OPEN_FILES.1));
     options.set_max_file_opening_threads(1);
+    // Otherwise the kernel does not read ahead.
+    options.set_advise_random_on_open(false);
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
     table.set_cache_index_and_filter_blocks(true);

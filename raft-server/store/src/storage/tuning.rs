@@ -70,6 +70,8 @@ pub(super) fn database_options(limits: &KvOptions) -> Options {
     options.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
     // For each file that a compaction reads; the default is 2 MiB.
     options.set_compaction_readahead_size(MIB / 4);
+    // A scan looks up each large value by itself, mostly near the last one. By default the kernel may not read ahead.
+    options.set_advise_random_on_open(false);
     options.set_max_background_jobs(2);
     options.set_ratelimiter(BACKGROUND_BYTES_A_SECOND, REFILL_MICROS, FAIRNESS);
     options.set_max_open_files(1024);
