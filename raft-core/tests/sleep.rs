@@ -158,6 +158,7 @@ fn lease_does_not_outlast_a_sleep() {
     hosts.step(0, read());
     assert!(matches!(hosts.outcomes.pop(), Some(Outcome::ReadReady { .. })));
     hosts.wake_after_an_hour(&[]);
+    hosts.nodes[0].vouch(hosts.now, &[]);
     hosts.step(0, read());
     assert_eq!(hosts.outcomes, []);
 }
@@ -176,4 +177,36 @@ fn entries_that_are_not_durable_are_not_released() {
     leader.release_entries();
     assert!(0 < durable && durable < all);
     assert_eq!(leader.tail_bytes(), all - durable);
+}
+
+#[test]
+fn host_that_vouches_keeps_the_roles_and_confirms_no_read() {
+    let mut hosts = Hosts::new(None);
+    let read = |consistency| Input::Read { requests: vec![RequestId(1)], consistency };
+    hosts.step(1, read(ReadConsistency::Linearizable));
+    assert!(matches!(hosts.outcomes.pop(), Some(Outcome::ReadReady { .. })));
+    (hosts.cut_off, hosts.now) = (Some(0), hosts.now.after(HOUR));
+    for at in [1, 0] {
+        hosts.nodes[at].vouch(hosts.now, &[]);
+        hosts.step(at, Input::Tick);
+        assert_eq!(hosts.nodes[at].leader(), Some(NodeId(1)));
+        hosts.step(at, read(ReadConsistency::Local { staleness_max: HOUR / 2 }));
+        assert!(
+            !hosts
+                .outcomes
+                .iter()
+                .any(|it| matches!(it, Outcome::ReadReady { .. } | Outcome::LocalReadReady { .. }))
+        );
+    }
+}
+
+/// It could be promoted otherwise.
+#[test]
+fn host_does_not_vouch_for_the_progress_of_a_follower_that_lacks_entries() {
+    let mut hosts = Hosts::new(None);
+    hosts.cut_off = Some(2);
+    hosts.propose();
+    hosts.nodes[0].vouch(hosts.now.after(HOUR), &[]);
+    let progress = hosts.nodes[0].status().progress;
+    assert_eq!(progress.values().map(|it| it.is_caught_up).collect::<Vec<_>>(), [true, false]);
 }

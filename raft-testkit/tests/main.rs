@@ -4,9 +4,13 @@ mod compaction;
 mod control;
 mod explore;
 #[cfg(feature = "nodes")]
+mod group_liveness;
+#[cfg(feature = "nodes")]
 mod group_swarm;
 #[cfg(feature = "nodes")]
 mod idle_groups;
+#[cfg(feature = "nodes")]
+mod linked_hosts;
 mod machine_disks;
 #[cfg(feature = "nodes")]
 mod node_swarm;

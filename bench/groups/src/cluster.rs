@@ -26,11 +26,11 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(90);
 /// What runs in the processes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum System {
-    /// A `GroupHost` whose groups do not sleep. It does not spread the leaders: a transfer refuses writes.
+    /// A `GroupHost` without `sleep_after`. It does not spread the leaders: a transfer refuses writes.
     Awake,
-    /// One whose idle groups sleep.
+    /// One with `sleep_after`.
     Sleeping,
-    /// One whose idle groups sleep, and which does not spread the leaders.
+    /// One with `sleep_after` that does not spread the leaders.
     SleepingWithoutSpreading,
     Dragonboat,
 }
@@ -198,9 +198,11 @@ impl Cluster<'_> {
 
     fn is_settled(&self, hosts: &[Status]) -> bool {
         let sleeps = matches!(self.system, System::Sleeping | System::SleepingWithoutSpreading);
-        let asleep = if sleeps { self.groups } else { 0 };
+
         hosts.iter().map(|host| host.leading).sum::<u64>() == self.groups
-            && hosts.iter().all(|host| host.with_leader == self.groups && host.asleep == asleep)
+            && hosts.iter().all(|host| {
+                host.with_leader == self.groups && (!sleeps || host.asleep == self.groups)
+            })
     }
 }
 

@@ -50,6 +50,48 @@ impl Node {
         }
     }
 
+    /// The host knows by its own means that the leader still leads, and that it reaches a quorum. `away` names the members
+    /// whose hosts it does not hear.
+    ///
+    /// A follower restarts its election timeout, and a leader its wait for a quorum. This confirms no read, and extends
+    /// neither a lease nor the known freshness of the state. So a host that is wrong only delays an election.
+    pub fn vouch(&mut self, now: Timestamp, away: &[NodeId]) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_vouch(now, away);
+        }
+        self.state.advance_time(now);
+        match &mut self.role {
+            Role::Follower(follower) => follower.wake(&mut self.state, away),
+            Role::Leader(leader) => leader.vouch(&self.state, away),
+            Role::PreCandidate(_) | Role::Candidate(_) => {}
+        }
+    }
+
+    /// A leader's next heartbeat is due a whole interval from now, unless a read, a transfer or a promotion waits for it.
+    /// It is for a leader whose followers' hosts [`vouch`](Self::vouch) for it.
+    pub fn postpone_heartbeat(&mut self, now: Timestamp) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_postpone_heartbeat(now);
+        }
+        self.state.advance_time(now);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.postpone_heartbeat(&self.state);
+        }
+    }
+
+    /// Whether this node leads, and its last heartbeat to all followers had the current commit index; cheap.
+    #[must_use]
+    pub fn is_commit_announced(&self) -> bool {
+        self.role.as_leader().is_some_and(|leader| leader.is_commit_announced(&self.state))
+    }
+
+    /// Whether this node leads, and its followers have its whole log and have responded to its last round, except for
+    /// those that `is_away` names. These must leave a quorum.
+    #[must_use]
+    pub fn followers_are_level(&self, is_away: impl Fn(NodeId) -> bool) -> bool {
+        self.role.as_leader().is_some_and(|leader| leader.followers_are_level(&self.state, is_away))
+    }
+
     /// From when on a tick may begin a campaign; `None` at a leader. A host that limits its elections withholds such a
     /// tick; cheap.
     #[must_use]

@@ -35,6 +35,8 @@ pub(crate) enum Tag {
     ReleaseEntries,
     AnnounceCommit,
     ReleaseSpareEntries,
+    Vouch,
+    PostponeHeartbeat,
 }
 
 recorded!(
@@ -47,6 +49,8 @@ recorded!(
         ReleaseEntries,
         AnnounceCommit,
         ReleaseSpareEntries,
+        Vouch,
+        PostponeHeartbeat,
     }
 );
 
@@ -145,6 +149,15 @@ impl Recorder {
     pub(crate) fn on_wake(&mut self, now: Timestamp, away: &[NodeId]) {
         self.begin_call(Tag::Wake, now);
         away.to_vec().put(&mut self.block);
+    }
+
+    pub(crate) fn on_vouch(&mut self, now: Timestamp, away: &[NodeId]) {
+        self.begin_call(Tag::Vouch, now);
+        away.to_vec().put(&mut self.block);
+    }
+
+    pub(crate) fn on_postpone_heartbeat(&mut self, now: Timestamp) {
+        self.begin_call(Tag::PostponeHeartbeat, now);
     }
 
     pub(crate) fn on_release_entries(&mut self) {

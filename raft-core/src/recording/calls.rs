@@ -69,6 +69,10 @@ pub enum CallKind {
     Checkpoint(Box<Node>),
     /// [`Node::announce_commit`].
     AnnounceCommit(NodeId),
+    /// [`Node::vouch`], with the members that are away.
+    Vouch(Vec<NodeId>),
+    /// [`Node::postpone_heartbeat`].
+    PostponeHeartbeat,
     /// [`Node::release_spare_entries`].
     ReleaseSpareEntries(u64),
 }
@@ -149,6 +153,8 @@ impl Call {
                 node.limit_log_for_snapshots(*bytes_max);
                 node.retain_log(readers.clone());
             }
+            CallKind::Vouch(away) => node.vouch(self.now, away),
+            CallKind::PostponeHeartbeat => node.postpone_heartbeat(self.now),
             CallKind::Wake(away) => node.wake(self.now, away),
             CallKind::ReleaseEntries => node.release_entries(),
             CallKind::ReleaseSpareEntries(kept_bytes) => node.release_spare_entries(*kept_bytes),
@@ -180,6 +186,8 @@ impl Call {
                 CallKind::Step(input)
             }
             Tag::Resume => CallKind::Resume,
+            Tag::Vouch => CallKind::Vouch(Recorded::take(from)?),
+            Tag::PostponeHeartbeat => CallKind::PostponeHeartbeat,
             Tag::Wake => CallKind::Wake(Recorded::take(from)?),
             Tag::ReleaseEntries => CallKind::ReleaseEntries,
             Tag::ReleaseSpareEntries => CallKind::ReleaseSpareEntries(from.number()?),

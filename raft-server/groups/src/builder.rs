@@ -12,7 +12,7 @@ use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
 use raft_storage::SnapshotStores;
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 
-use crate::connections::{HostInbox, UnknownGroups, Watcher, Wires};
+use crate::connections::{HostInbox, Liveness, UnknownGroups, Watcher, Wires};
 use crate::error::HostStartError;
 use crate::host::GroupHost;
 use crate::limits::HostLimits;
@@ -35,6 +35,7 @@ pub struct GroupHostBuilder {
     seed: u64,
     peers: Vec<PeerAddress>,
     sleep_after: Option<Duration>,
+    keeps_liveness: bool,
     spreads_leaders: bool,
     recording_bytes_max: Option<usize>,
     store: Option<Box<dyn LogStore>>,
@@ -59,6 +60,7 @@ impl GroupHost {
             seed: RandomState::new().hash_one(identity.node),
             peers: Vec::new(),
             sleep_after: None,
+            keeps_liveness: true,
             spreads_leaders: true,
             recording_bytes_max: None,
             store: None,
@@ -129,8 +131,17 @@ impl GroupHostBuilder {
         self
     }
 
-    /// Lets a group sleep once it is idle and has had no request for this time. It sends no heartbeats then, and the next
-    /// request wakes it. Set it on all hosts. By default no group sleeps.
+    /// Whether the hosts watch each other in place of the heartbeats and election timers of their groups, and share one
+    /// window on each link. By default they do, if the settings have `pre_vote` and `check_quorum`. Otherwise this host
+    /// acts like one of release 0.1.2.
+    #[must_use]
+    pub const fn host_liveness(mut self, keeps: bool) -> Self {
+        self.keeps_liveness = keeps;
+        self
+    }
+
+    /// Lets a group without [host liveness](Self::host_liveness) sleep, once it is idle and has had no request for this
+    /// time. The next request wakes it. Set it on all hosts. By default such a group always sends heartbeats.
     #[must_use]
     pub const fn sleep_after(mut self, time: Duration) -> Self {
         self.sleep_after = Some(time);
@@ -214,12 +225,12 @@ impl GroupHostBuilder {
     fn into_parts(self, machine: Arc<Machine>, log: &SharedLog) -> Parts {
         let Self { identity, settings, limits, disk_options, snapshot_options, .. } = self;
         let registry = Arc::new(Registry::new(identity, log.groups(), log.tombstones()));
-        let wires = Arc::new(Wires::new(identity.node, limits.snapshots_sending_max));
+        let wires = Arc::new(Wires::new(identity, &limits));
         wires.list_peers(self.peers);
-        let watch = Mutex::new(Watch::new(identity.node, silent_ticks_max(&settings)));
-        let (slots, events, unled, has_other_connections) = Default::default();
-        let watcher =
-            Arc::new(Watcher { watch, wires, slots, events, unled, has_other_connections });
+        let watch = Watch::new(identity.node, silent_ticks_max(&settings));
+        let liveness =
+            Liveness::new(self.keeps_liveness && settings.pre_vote && settings.check_quorum);
+        let watcher = Arc::new(Watcher::new(watch, wires, liveness));
         let scheduler = Scheduler::new(
             Arc::clone(&watcher),
             &limits,

@@ -62,6 +62,7 @@ mod observation;
 #[cfg(feature = "quic")]
 mod over_quic;
 mod parts;
+mod rate;
 mod registry;
 mod salvage;
 mod scheduling;

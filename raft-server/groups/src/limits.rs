@@ -19,6 +19,9 @@ pub struct HostLimits {
     pub entry_bytes_max: u64,
     /// Elections at a time. Half of them are reserved for groups with requests. Default: 512.
     pub elections_max: usize,
+    /// The largest window of entries on their way to one peer, for all groups together. The window follows what the link
+    /// carries. Default: 32 MiB.
+    pub link_bytes_max: u64,
     /// Snapshots that are sent at a time, each to another host. Default: 4.
     pub snapshots_sending_max: usize,
     /// Threads that call state machines. Default: the number of cores.
@@ -44,6 +47,7 @@ impl Default for HostLimits {
         Self {
             entry_bytes_max: 256 * MIB,
             elections_max: 512,
+            link_bytes_max: 32 * MIB,
             snapshots_sending_max: 4,
             apply_threads: thread::available_parallelism().map_or(2, NonZero::get),
             apply_threads_max: 256,
@@ -61,6 +65,7 @@ impl HostLimits {
         let limits = [
             ("entry_bytes_max", self.entry_bytes_max == 0),
             ("elections_max", self.elections_max == 0),
+            ("link_bytes_max", self.link_bytes_max == 0),
             ("snapshots_sending_max", self.snapshots_sending_max == 0),
             ("apply_threads", self.apply_threads == 0),
             ("apply_threads_max", self.apply_threads_max == 0),
@@ -74,6 +79,7 @@ pub(crate) fn group_settings() -> Settings {
     let mut settings = Node::settings();
     settings.election_timeout_min = Duration::from_secs(1);
     settings.heartbeat_interval = Duration::from_millis(200);
+    settings.urgent_heartbeats = true;
     settings.limits.unapplied_bytes_max = 8 * MIB;
     settings.limits.inflight_bytes_max = 4 * MIB;
     settings.limits.tail_bytes_max = 8 * MIB;

@@ -107,7 +107,7 @@ impl Parts {
             running: leaders().count(),
             leading: leaders().filter(|&leader| leader == Some(self.identity.node)).count(),
             without_leader: leaders().filter(Option::is_none).count(),
-            asleep: self.watcher.with(|watch| watch.asleep()),
+            asleep: self.watcher.slots.asleep(),
             elections,
             elections_queued,
             snapshots_sending,

@@ -39,6 +39,9 @@ pub(crate) struct SlotState {
     pub(crate) membership: Option<Arc<Membership>>,
     /// That of [`Signal::Offer`].
     pub(crate) offer: Option<(NodeId, SleepPoint)>,
+    /// Those of [`Signal::Support`]: a leadership that is offered, and the members that are absent from an offer.
+    pub(crate) leadership: Option<(NodeId, SleepPoint)>,
+    pub(crate) absent: BTreeMap<NodeId, SleepPoint>,
 }
 
 /// What the host tells a driver.
@@ -52,6 +55,8 @@ pub(crate) enum Signal {
     Offer = 4,
     /// Another founder has created the group, so a campaign may succeed now.
     Founded = 8,
+    /// A leader asks for support, or a host has answered for its member.
+    Support = 16,
 }
 
 /// Some signals.
@@ -129,6 +134,10 @@ impl Slots {
 
     pub(crate) fn all(&self) -> Vec<Arc<Slot>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    pub(crate) fn asleep(&self) -> usize {
+        self.all().iter().filter(|slot| slot.is_asleep.load(Ordering::Relaxed)).count()
     }
 
     /// The groups that are awake and have this peer.

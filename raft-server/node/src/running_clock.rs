@@ -12,7 +12,7 @@ pub(crate) struct RunningClock(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The clock stops at this time, unless the driver runs another cycle. `None` before the first one.
+    /// The clock stops at this time, unless the driver runs another cycle. `None` before the first one, and in a rest.
     runs_until: Option<Instant>,
     /// For how long it has stood still before the last cycle.
     stopped: Duration,
@@ -25,6 +25,11 @@ impl RunningClock {
         let now = Instant::now();
         let before = std::mem::replace(&mut state.runs_until, now.checked_add(gap_max));
         state.stopped += now.saturating_duration_since(before.unwrap_or(now));
+    }
+
+    /// The next cycle may come at any time: the group is idle.
+    pub(crate) fn on_rest(&self) {
+        self.state().runs_until = None;
     }
 
     pub(crate) fn now(&self) -> Instant {

@@ -96,6 +96,8 @@ fn text(call: &CallKind) -> String {
         | CallKind::LimitMessages(_)
         | CallKind::LimitLog(..)
         | CallKind::Wake(_)
+        | CallKind::Vouch(_)
+        | CallKind::PostponeHeartbeat
         | CallKind::ReleaseEntries
         | CallKind::ReleaseSpareEntries(_)
         | CallKind::AnnounceCommit(_)

@@ -103,7 +103,7 @@ impl Builder {
         {
             self.track.marks.push((step, Mark::Paused));
             is_steady = false;
-        } else if let Some(CallKind::Wake(_)) = call {
+        } else if self.ends_sleep(repeated) {
             self.track.marks.push((step, Mark::Woken));
         }
         self.service.add(&mut self.track, repeated);
@@ -120,6 +120,13 @@ impl Builder {
         let is_new_term = |before| before != commit && node.term_at(before) != node.term_at(commit);
         is_steady &= !(self.role == RoleKind::Leader && commit_before.is_some_and(is_new_term));
         self.track.steps[step].is_steady = is_steady;
+    }
+
+    /// A host vouches in each heartbeat interval of a group that is awake.
+    fn ends_sleep(&self, Repeated { step, now, node, call, .. }: Repeated<'_>) -> bool {
+        let pause = now.since(raft_core::Timestamp(self.track.steps[step - 1].local));
+        matches!(call, Some(CallKind::Wake(_)))
+            || matches!(call, Some(CallKind::Vouch(_))) && pause > node.election_timeout_min() / 2
     }
 
     /// A host makes its core before it starts its transport, and reports the time between them as a pause.

@@ -25,6 +25,8 @@ const WAITS: &[(&str, &str)] = &[
         "polls other processes, which do not notify a test when their state changes",
     ),
     ("raft-server/daemon/tests/simulated/virtual_time.rs", "its time is virtual"),
+    ("raft-testkit/tests/group_liveness.rs", "its time is virtual"),
+    ("raft-testkit/tests/linked_hosts.rs", "its time is virtual"),
     ("raft-testkit/tests/idle_groups.rs", "its time is virtual"),
     (
         "raft-server/node/tests/recordings.rs",

@@ -11,10 +11,12 @@ use raft_core::{Body, GroupId, Identity, Message, NodeId, wire};
 use raft_server_node::hosted::Occasion;
 
 use super::notes::{self, Note};
-use super::unknown_groups::UnknownGroups;
+use super::unknown_groups::{AbsentMember, UnknownGroups};
 use super::watcher::Watcher;
+use super::windows::marked_position;
 use crate::slots::{Signal, Slot};
 use crate::unpoisoned::lock;
+use crate::watch::WatchNote;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::inbox";
@@ -109,6 +111,11 @@ impl Inbox for HostInbox {
 
 impl HostInbox {
     fn route(&self, watcher: &Watcher, message: Message) {
+        if let Some(position) = marked_position(&message) {
+            // A full window repeats its marker.
+            let _ = watcher.wires.send_note(message.from, &Note::Marker(position));
+            return;
+        }
         let Some(slot) = watcher.slots.get(message.group) else {
             if self.is_addressed(message.from, &message) {
                 self.unknown.on_message(&message);
@@ -143,7 +150,27 @@ impl HostInbox {
         let of_member =
             |group: GroupId| watcher.slots.get(group).filter(|slot| slot.state().admits(from));
         match note {
-            Note::Watch(note) => watcher.with(|watch| watch.on_note(from, note)),
+            Note::Watch(note) => {
+                if matches!(note, WatchNote::Beacon(_)) {
+                    watcher.liveness.on_beacon(from);
+                }
+                watcher.with(|watch| watch.on_note(from, note));
+            }
+            Note::Liveness => watcher.liveness.on_stated(from),
+            Note::Offer(group, point, incarnation) if watcher.liveness.is_enabled => {
+                watcher.on_offer(AbsentMember { group, leader: from, incarnation }, point)
+            }
+            Note::Offer(..) => {}
+            Note::Absent(group, point) => {
+                if let Some(slot) = of_member(group) {
+                    slot.state().absent.insert(from, point);
+                    slot.signal(Signal::Support);
+                }
+            }
+            Note::Marker(position) => {
+                watcher.wires.windows.on_answer(from, position);
+                watcher.wires.due.notify_one();
+            }
             Note::ForGroup(group, payload) => {
                 if let Some(inbox) = of_member(group).as_ref().and_then(|slot| slot.inbox.get()) {
                     inbox.deliver_from_host(from, payload.into());

@@ -35,6 +35,7 @@ impl Link {
     ) -> Self {
         slot.inbox.get_or_init(|| inbox);
         watcher.slots.insert(Arc::clone(&slot));
+        watcher.end_absence(slot.identity.group);
         Self { slot, transport, watcher, redial_time }
     }
 
@@ -69,7 +70,7 @@ impl Transport for Link {
     fn send(&self, message: Message) {
         match self.first_vote(&message) {
             Some(note) => drop(self.watcher.wires.send_note(message.to, &note)),
-            None => self.transport.send(message),
+            None => self.watcher.wires.windows.send(message, &*self.transport),
         }
     }
 

@@ -1,18 +1,24 @@
 //! What hosts send each other beside the messages of groups. The format is in docs/internals/peer-protocol.md.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerRefusal};
-use raft_core::{GroupId, NodeId};
+use raft_core::{GroupId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use crate::watch::WatchNote;
+use crate::rate::Rate;
+use crate::watch::{SleepPoint, WatchNote};
 
 /// The first byte of a host message with notes. No host message of a single node has it.
 const TAG: u8 = 100;
 /// A host message takes no further note once it is this long, and so many wait for one peer.
 const FRAME_BYTES: usize = 64 << 10;
 const FRAMES_MAX: usize = 32;
+/// Each host message takes one of 30 streams of QUIC for a round trip. At this rate they suffice for 400 ms.
+const FRAME_INTERVAL: Duration = Duration::from_millis(20);
+const FRAME_BURST: u32 = 8;
 
 /// Variants keep their positions; new ones are appended.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -26,13 +32,34 @@ pub(crate) enum Note {
     FirstVote(u64, Vec<u8>),
     /// The member of this group at the sender drops the messages of the receiver.
     Refused(GroupId, PeerRefusal),
+    /// The sender supports leaderships and answers markers. It precedes each beacon.
+    Liveness,
+    /// The sender leads this group, and asks the member with this incarnation for its support.
+    Offer(GroupId, SleepPoint, Option<Incarnation>),
+    /// The sender does not run the member that this offer names.
+    Absent(GroupId, SleepPoint),
+    /// The marker with this position has arrived.
+    Marker(u64),
 }
 
 /// The host messages that wait for the transport, by peer.
 #[derive(Debug, Default)]
-pub(super) struct Frames(pub(super) BTreeMap<NodeId, Vec<Vec<u8>>>);
+pub(super) struct Frames {
+    waiting: BTreeMap<NodeId, Vec<Vec<u8>>>,
+    rate: Rate,
+}
 
 impl Frames {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Takes all host messages, or none if that would exceed their rate.
+    pub(super) fn take_due(&mut self, now: Instant) -> BTreeMap<NodeId, Vec<Vec<u8>>> {
+        let is_due = !self.is_empty() && self.rate.admit(now, FRAME_INTERVAL, FRAME_BURST);
+        if is_due { std::mem::take(&mut self.waiting) } else { BTreeMap::new() }
+    }
+
     pub(super) fn push(&mut self, to: NodeId, note: &Note) -> Result<(), NotSent> {
         const INVARIANT: &str = "postcard supports these types";
         let note = postcard::to_allocvec(note).expect(INVARIANT);
@@ -40,7 +67,7 @@ impl Frames {
         if note.len() >= HOST_MESSAGE_BYTES_MAX {
             return Err(NotSent::Unsupported);
         }
-        let frames = self.0.entry(to).or_default();
+        let frames = self.waiting.entry(to).or_default();
         let is_full = frames.len() >= FRAMES_MAX;
         match frames.last_mut().filter(|last| last.len() + note.len() <= FRAME_BYTES) {
             Some(last) => last.extend(note),
@@ -90,7 +117,7 @@ mod tests {
     fn frame_of(notes: impl IntoIterator<Item = Note>) -> Vec<u8> {
         let mut frames = Frames::default();
         notes.into_iter().for_each(|note| frames.push(PEER, &note).unwrap());
-        frames.0[&PEER].concat()
+        frames.waiting[&PEER].concat()
     }
 
     /// Later releases must read these bytes.

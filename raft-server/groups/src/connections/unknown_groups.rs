@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use raft_core::{Body, GroupId, Message, NodeId};
+use raft_core::{Body, GroupId, Incarnation, Message, NodeId};
 
 use raft_server_node::hosted::Occasion;
 
@@ -31,6 +31,14 @@ pub struct UnknownGroup {
     pub was_destroyed: bool,
 }
 
+/// A member that a leader expects on this host. The leader sends it nothing while the group is idle.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AbsentMember {
+    pub(super) group: GroupId,
+    pub(super) leader: NodeId,
+    pub(super) incarnation: Option<Incarnation>,
+}
+
 pub(crate) type UnknownGroupCallback = Arc<dyn Fn(UnknownGroup) + Send + Sync>;
 
 /// Reports each group at most twice in an election timeout: for its leader, and for others.
@@ -52,12 +60,25 @@ impl UnknownGroups {
         }
     }
 
-    pub(crate) fn on_election_timeout(&self) {
+    pub(crate) fn on_election_timeout(&self, absent: Vec<AbsentMember>) {
         let reported = std::mem::take(&mut *lock(&self.reported));
         let led = reported
             .into_iter()
             .filter_map(|(group, is_from_leader)| is_from_leader.then_some(group));
-        *lock(&self.with_leaders) = led.collect();
+        let mut led: BTreeSet<_> = led.collect();
+        let unreported =
+            absent.into_iter().filter_map(|AbsentMember { group, leader, incarnation }| {
+                let was_destroyed = self.was_destroyed(group, incarnation)?;
+                led.insert(group).then_some(UnknownGroup {
+                    group,
+                    from: leader,
+                    is_from_leader: true,
+                    was_destroyed,
+                })
+            });
+        let unreported: Vec<_> = unreported.collect();
+        *lock(&self.with_leaders) = led;
+        unreported.into_iter().for_each(|unknown| self.report(unknown));
     }
 
     pub(crate) fn with_leaders(&self) -> usize {
@@ -72,12 +93,7 @@ impl UnknownGroups {
 
     pub(super) fn on_message(&self, message: &Message) {
         let Message { group, from, to_incarnation, .. } = *message;
-        let was_destroyed = match self.registry.absence(group) {
-            Absence::NotRunning => return,
-            Absence::Destroyed(last) if to_incarnation.is_some_and(|to| to <= last) => return,
-            Absence::Destroyed(_) => true,
-            Absence::Unknown => false,
-        };
+        let Some(was_destroyed) = self.was_destroyed(group, to_incarnation) else { return };
         let is_from_leader = match Occasion::of(message) {
             Some(Occasion::Other) => return,
             Some(occasion) => occasion == Occasion::Leading,
@@ -87,9 +103,23 @@ impl UnknownGroups {
             let mut reported = lock(&self.reported);
             reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader))
         };
-        let Some(callback) = lock(&self.callback).clone() else { return };
-        let unknown = UnknownGroup { group, from, is_from_leader, was_destroyed };
-        if is_new && let Err(panic) = catch_panic(|| callback(unknown)) {
+        if is_new {
+            self.report(UnknownGroup { group, from, is_from_leader, was_destroyed });
+        }
+    }
+
+    /// `None` if this member is not reported.
+    fn was_destroyed(&self, group: GroupId, incarnation: Option<Incarnation>) -> Option<bool> {
+        match self.registry.absence(group) {
+            Absence::NotRunning => None,
+            Absence::Destroyed(last) => incarnation.is_none_or(|it| it > last).then_some(true),
+            Absence::Unknown => Some(false),
+        }
+    }
+
+    fn report(&self, unknown: UnknownGroup) {
+        let (Some(callback), group) = (lock(&self.callback).clone(), unknown.group) else { return };
+        if let Err(panic) = catch_panic(|| callback(unknown)) {
             tracing::error!(target: TARGET, %group, panic, "the callback for unknown groups has panicked");
         }
     }

@@ -1,22 +1,27 @@
 //! Carries out what the watch of a host decides.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use raft_core::{GroupId, NodeId};
+use raft_core::{GroupId, Membership, NodeId};
 
+use super::liveness::Liveness;
 use super::notes::Note;
 use super::transfers::Need;
+use super::unknown_groups::AbsentMember;
 use super::wires::Wires;
 use crate::observation::{EventSender, HostEvent};
 use crate::slots::{Signal, Slots};
 use crate::unpoisoned::lock;
-use crate::watch::{Action, Watch};
+use crate::watch::{Action, SleepPoint, Watch, WatchNote};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::watcher";
+
+/// Offers for further members that this host does not run are ignored.
+const ABSENT_MAX: usize = 1 << 20;
 
 /// The watch, with what its actions reach.
 pub(crate) struct Watcher {
@@ -28,9 +33,26 @@ pub(crate) struct Watcher {
     pub(crate) unled: Mutex<BTreeSet<(Reverse<bool>, GroupId)>>,
     /// Set when a peer is connected or lost.
     pub(crate) has_other_connections: AtomicBool,
+    pub(crate) liveness: Liveness,
+    /// The leaderships that this host supports for members that it does not run. Locked before the watch.
+    absent: Mutex<BTreeMap<GroupId, AbsentMember>>,
 }
 
 impl Watcher {
+    pub(crate) fn new(watch: Watch, wires: Arc<Wires>, liveness: Liveness) -> Self {
+        let (slots, events, unled, has_other_connections, absent) = Default::default();
+        Self {
+            watch: Mutex::new(watch),
+            wires,
+            slots,
+            events,
+            unled,
+            has_other_connections,
+            liveness,
+            absent,
+        }
+    }
+
     pub(crate) fn with<T>(&self, call: impl FnOnce(&mut Watch) -> T) -> T {
         let (result, actions) = {
             let mut watch = lock(&self.watch);
@@ -73,9 +95,26 @@ impl Watcher {
         }
     }
 
+    /// Gives a window to each connected peer that answers markers.
+    pub(crate) fn review_windows(&self) {
+        let mut peers: Vec<_> = lock(&self.watch)
+            .peers()
+            .filter_map(|(peer, leading)| leading.and(Some(peer)))
+            .collect();
+        peers.retain(|&peer| self.liveness.is_shared_with(&[peer]));
+        if let Some(transport) = self.wires.transport.get() {
+            self.wires.windows.on_tick(&peers, &**transport);
+        }
+    }
+
     fn act(&self, action: Action) {
         match action {
-            Action::Send(to, note) => drop(self.wires.send_note(to, &Note::Watch(note))),
+            Action::Send(to, note) => {
+                if self.liveness.is_enabled && matches!(note, WatchNote::Beacon(_)) {
+                    let _ = self.wires.send_note(to, &Note::Liveness);
+                }
+                let _ = self.wires.send_note(to, &Note::Watch(note));
+            }
             Action::Offer(group, leader, point) => match self.slots.get(group) {
                 Some(slot) => {
                     slot.state().offer = Some((leader, point));
@@ -83,7 +122,18 @@ impl Watcher {
                 }
                 None => self.with(|watch| watch.refuse(group, leader)),
             },
-            Action::Wake(group) => self.slots.signal(group, Signal::Wake),
+            Action::Wake(group) => {
+                self.end_absence(group);
+                self.slots.signal(group, Signal::Wake);
+            }
+            Action::Elect(group)
+                if self
+                    .slots
+                    .get(group)
+                    .is_some_and(|it| !it.is_asleep.load(Ordering::Relaxed)) =>
+            {
+                self.slots.signal(group, Signal::Elect)
+            }
             Action::Elect(group) => {
                 let is_first = lock(&self.watch).unled(group);
                 lock(&self.unled).extend(is_first.map(|is_first| (Reverse(is_first), group)));
@@ -98,10 +148,65 @@ impl Watcher {
                 self.slots.awake_with(peer).iter().for_each(|slot| slot.ring());
             }
             Action::Lost(peer) => {
+                self.liveness.on_lost(peer);
                 tracing::warn!(target: TARGET, %peer, "a host is lost");
                 self.has_other_connections.store(true, Ordering::Relaxed);
                 self.events.send(HostEvent::PeerLost(peer));
             }
         }
+    }
+}
+
+/// The support of leaderships.
+impl Watcher {
+    /// A member that runs enters a leadership into the watch.
+    pub(crate) fn support(
+        &self,
+        group: GroupId,
+        leader: NodeId,
+        point: SleepPoint,
+        membership: &Arc<Membership>,
+    ) {
+        let mut absent = lock(&self.absent);
+        absent.remove(&group);
+        lock(&self.watch).support(group, leader, point, membership);
+    }
+
+    /// Passes an offer to its member. The host accepts it for a member that it does not run, so the digests agree and the
+    /// leader can rest.
+    pub(super) fn on_offer(&self, named: AbsentMember, point: SleepPoint) {
+        let AbsentMember { group, leader, incarnation } = named;
+        let mut absent = lock(&self.absent);
+        if let Some(slot) = self
+            .slots
+            .get(group)
+            .filter(|slot| incarnation.is_none_or(|it| it == slot.identity.incarnation))
+        {
+            slot.state().leadership = Some((leader, point));
+            return slot.signal(Signal::Support);
+        }
+        let mut watch = lock(&self.watch);
+        if absent.contains_key(&group) || !watch.watches(group) && absent.len() < ABSENT_MAX {
+            // No quorum of this membership can lose the leader.
+            watch.support(group, leader, point, &Arc::new(Membership::of_voters([leader])));
+            absent.insert(group, named);
+            drop((watch, absent));
+            let _ = self.wires.send_note(leader, &Note::Absent(group, point));
+        }
+    }
+
+    /// Wakes the leader of a member that was absent.
+    pub(super) fn end_absence(&self, group: GroupId) {
+        let mut absent = lock(&self.absent);
+        let Some(AbsentMember { leader, .. }) = absent.remove(&group) else { return };
+        lock(&self.watch).on_awake(group);
+        drop(absent);
+        self.with(|watch| watch.refuse(group, leader));
+    }
+
+    /// Those whose leaders' hosts are connected.
+    pub(crate) fn absent_members(&self) -> Vec<AbsentMember> {
+        let (absent, watch) = (lock(&self.absent), lock(&self.watch));
+        absent.values().copied().filter(|member| watch.is_connected(member.leader)).collect()
     }
 }

@@ -8,18 +8,22 @@ use raft_core::ports::{
     MembershipVersions, NotSent, OutgoingSnapshot, PeerAddress, SnapshotOutcome, SnapshotTransfer,
     StorageFailure, Transport,
 };
-use raft_core::{GroupId, LogIndex, NodeId};
+use raft_core::{GroupId, Identity, LogIndex, NodeId};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::notes::{Frames, Note};
 use super::peers::Peers;
 use super::transfers::{Need, TransferQueue};
+use super::windows::Windows;
+use crate::limits::HostLimits;
 use crate::unpoisoned::lock;
 
 /// The transport, and what waits for it. One task [passes that on](Self::flush): so notes share host messages, and no
 /// call of the transport is made from within another one.
 pub(crate) struct Wires {
     own: NodeId,
+    pub(super) windows: Windows,
     pub(crate) transport: OnceLock<Arc<dyn Transport>>,
     /// Notified when there is something to pass on.
     pub(crate) due: Notify,
@@ -49,16 +53,25 @@ struct Queued {
 struct Turn(Weak<Wires>, NodeId);
 
 impl Wires {
-    pub(crate) fn new(own: NodeId, snapshots_sending_max: usize) -> Self {
+    pub(crate) fn new(own: Identity, limits: &HostLimits) -> Self {
         let state = State {
             frames: Frames::default(),
             peers: Peers::default(),
             may_have_other_peers: true,
             addresses: None,
-            transfers: TransferQueue::new(snapshots_sending_max),
+            transfers: TransferQueue::new(limits.snapshots_sending_max),
         };
         let (transport, due, transfer_calls, refusals) = Default::default();
-        Self { own, transport, due, state: Mutex::new(state), transfer_calls, refusals }
+        let windows = Windows::new(own, limits.link_bytes_max);
+        Self {
+            own: own.node,
+            windows,
+            transport,
+            due,
+            state: Mutex::new(state),
+            transfer_calls,
+            refusals,
+        }
     }
 
     /// It may be lost nevertheless.
@@ -98,7 +111,11 @@ impl Wires {
             let versions = MembershipVersions::in_force(version).with_committed(version);
             transport.set_peers_of(peers, versions.without_outsiders());
         }
-        let Frames(frames) = mem::take(&mut self.state().frames);
+        self.windows.flush(&**transport);
+        let frames = self.state().frames.take_due(Instant::now());
+        if !self.state().frames.is_empty() {
+            self.due.notify_one();
+        }
         for (to, frames) in frames {
             // Beacons make up for what is lost.
             let _ = frames.into_iter().try_for_each(|it| transport.send_to_host(to, it.into()));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::rate::Rate;
 use crate::unpoisoned::lock;
 
 /// The host earns one announcement in this time.
@@ -15,20 +16,14 @@ const INTERVAL: Duration = Duration::from_millis(1);
 /// It saves up so many.
 const BURST: u32 = 256;
 
-/// The time at which the announcements so far are earned.
+/// The announcements of all leaders.
 #[derive(Debug, Default)]
-pub(super) struct AnnouncementRate(Mutex<Option<Instant>>);
+pub(super) struct AnnouncementRate(Mutex<Rate>);
 
 impl AnnouncementRate {
     /// Counts an announcement, unless it exceeds the rate.
     pub(super) fn admit(&self, now: Instant) -> bool {
-        let mut earned_at = lock(&self.0);
-        let next = earned_at.map_or(now, |at| at.max(now)) + INTERVAL;
-        let is_admitted = next <= now + BURST * INTERVAL;
-        if is_admitted {
-            *earned_at = Some(next);
-        }
-        is_admitted
+        lock(&self.0).admit(now, INTERVAL, BURST)
     }
 }
 

@@ -3,8 +3,10 @@
 mod announcements;
 mod budget;
 mod elections;
+mod origin;
 mod schedule;
 mod scheduler;
+mod support;
 
 pub(crate) use schedule::GroupSchedule;
 pub(crate) use scheduler::Scheduler;

@@ -4,14 +4,16 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raft_core::{Body, GroupId, Input, Node, NodeId, Payload, RoleKind, Timestamp};
+use raft_core::{GroupId, Input, Node, NodeId, RoleKind, Timestamp};
 use raft_server_node::Removal;
 use raft_server_node::hosted::{Doorbell, Schedule, Turn};
 use tokio::time::Instant;
 
 use super::budget::Share;
 use super::elections::Urgency;
+use super::origin::{Origin, ends_support, has_command, is_local_read};
 use super::scheduler::Scheduler;
+use super::support::{Offered, Support};
 use crate::observation::HostEvent;
 use crate::slots::{Signal, Slot};
 use crate::watch::{SleepPoint, first_voter};
@@ -27,13 +29,16 @@ pub(crate) struct GroupSchedule {
     scheduler: Arc<Scheduler>,
     slot: Arc<Slot>,
     mode: Mode,
+    support: Support,
     /// Whether it campaigns before its election timeout, if this host is the first of its voters.
     is_early: bool,
-    /// Whether it has woken without a leader, and the core does not know that yet.
-    is_unled: bool,
+    /// The leader whose host is lost, until the core knows that.
+    lost_leader: Option<NodeId>,
     /// Whether this cycle has had its tick or campaign.
     has_ticked: bool,
     last_request: Option<Timestamp>,
+    /// The times of the last two cycles with a message of the leader. A request counts as both.
+    activity: [Timestamp; 2],
     /// As they are published.
     leader: Option<NodeId>,
     membership: usize,
@@ -44,6 +49,9 @@ pub(crate) struct GroupSchedule {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Mode {
     Awake,
+    /// It is idle and has support, which outlasts the next request.
+    Resting,
+    /// It is idle without support. The next request ends the watch over it.
     Asleep,
     /// It waits for a place among the elections of the host.
     Queued,
@@ -55,11 +63,13 @@ impl GroupSchedule {
     pub(crate) fn new(scheduler: Arc<Scheduler>, slot: Arc<Slot>, doorbell: Doorbell) -> Self {
         slot.doorbell.get_or_init(|| doorbell);
         Self {
+            support: Support::new(Arc::clone(&scheduler.watcher), Arc::clone(&slot)),
+            activity: [Timestamp(0); 2],
             scheduler,
             slot,
             mode: Mode::Awake,
             is_early: true,
-            is_unled: false,
+            lost_leader: None,
             has_ticked: false,
             last_request: None,
             leader: None,
@@ -76,15 +86,19 @@ impl Schedule for GroupSchedule {
         if origin == Origin::Caller || has_command(input) {
             self.last_request = Some(now);
         }
-        if self.mode == Mode::Asleep && origin != Origin::Own {
+        if origin != Origin::Own && self.support.holds() {
+            self.before_supported_step(core, now, input, origin);
+        } else if self.mode == Mode::Asleep && origin != Origin::Own {
             // A caller does not wait for the turn of its group.
-            self.is_unled = origin == Origin::Caller
+            let is_unled = origin == Origin::Caller
                 && self.scheduler.watcher.with(|it| it.unled(self.group()).is_some());
+            self.lost_leader = core.leader().filter(|_| is_unled);
             self.wake(core, now, origin != Origin::Leader);
         }
     }
 
     fn next_input(&mut self, core: &mut Node, turn: Turn) -> Option<Input> {
+        self.review_support(core, turn);
         let input = self.on_signals(core, turn).or_else(|| self.next_tick(core, turn));
         if input.is_none() {
             self.has_ticked = false;
@@ -94,17 +108,22 @@ impl Schedule for GroupSchedule {
             }
             self.removal = turn.removal;
             self.slot.is_wanted.store(self.is_wanted(core, turn), Ordering::Relaxed);
-            self.scheduler.budget.settle(&mut self.share, core, self.mode == Mode::Asleep);
+            let is_asleep = self.is_asleep();
+            self.scheduler.budget.settle(&mut self.share, core, is_asleep);
         }
         input
     }
 
     fn withholds_ticks(&self) -> bool {
-        matches!(self.mode, Mode::Asleep | Mode::Queued)
+        self.is_asleep() || self.mode == Mode::Queued
     }
 
     fn is_asleep(&self) -> bool {
-        self.mode == Mode::Asleep
+        matches!(self.mode, Mode::Resting | Mode::Asleep)
+    }
+
+    fn watches_leader(&self) -> bool {
+        self.mode == Mode::Asleep || self.support.holds()
     }
 
     fn listed_hosts(&self) -> Vec<NodeId> {
@@ -124,20 +143,114 @@ impl Schedule for GroupSchedule {
     }
 }
 
+/// Support.
+impl GroupSchedule {
+    fn before_supported_step(
+        &mut self,
+        core: &mut Node,
+        now: Timestamp,
+        input: &Input,
+        origin: Origin,
+    ) {
+        if ends_support(input, core) {
+            return self.wake(core, now, origin != Origin::Leader);
+        }
+        self.vouch(core, now);
+        if !self.support.holds() || is_local_read(input) {
+            return;
+        }
+        self.set_mode(Mode::Awake);
+        self.support.before_step(core, now, input);
+        match origin {
+            Origin::Caller => self.activity = [now; 2],
+            Origin::Leader if self.activity[1] < now => self.activity = [self.activity[1], now],
+            Origin::Leader | Origin::Other | Origin::Own => {}
+        }
+    }
+
+    /// Ends the support, renews it, or lets the group rest. A rest stores the commit index and frees buffers, so it does not
+    /// follow each of many requests.
+    fn review_support(&mut self, core: &mut Node, turn: Turn) {
+        if self.support.release_outdated(core) && self.mode == Mode::Resting {
+            self.set_mode(Mode::Awake);
+        }
+        if !self.support.holds() {
+            return;
+        }
+        let is_quiet = !turn.has_requests
+            && turn.now.since(self.activity[0]) >= core.config().heartbeat_interval / 2;
+        if !self.support.suits(core) {
+            self.wake(core, turn.now, true);
+        } else if (is_quiet || self.mode == Mode::Resting) && self.support.is_idle(core) {
+            self.set_mode(Mode::Resting);
+            // Its status stays true, and a host that was lost a moment ago is noticed.
+            self.vouch(core, turn.now);
+        } else {
+            if turn.has_requests {
+                self.support.on_waiting(core, turn.now);
+            }
+
+            self.vouch(core, turn.now);
+            self.set_mode(Mode::Awake);
+        }
+    }
+
+    fn vouch(&mut self, core: &mut Node, now: Timestamp) {
+        if !self.support.vouch(core, now, self.mode == Mode::Resting) {
+            self.wake(core, now, true);
+            self.lost_leader =
+                core.leader().filter(|leader| self.support.away(core).contains(leader));
+        }
+    }
+
+    fn on_support_signal(&mut self, core: &mut Node, turn: Turn) {
+        let (leadership, absent) = {
+            let mut state = self.slot.state();
+            (state.leadership.take(), mem::take(&mut state.absent))
+        };
+        absent.into_iter().for_each(|(member, point)| self.support.on_absent(member, point));
+        if let Some((leader, point)) = leadership {
+            if self.mode == Mode::Asleep {
+                self.wake(core, turn.now, false);
+            }
+            if self.support.accept(core, turn.now, leader, point) {
+                self.set_mode(Mode::Awake);
+            }
+        }
+        self.review_support(core, turn);
+    }
+
+    /// A leader's tick is due. Returns false if its group can do without.
+    fn needs_tick(&mut self, core: &mut Node, turn: Turn) -> bool {
+        if !self.support.holds() {
+            match self.support.offer(core, turn.now) {
+                Offered::Now => self.review_support(core, turn),
+                Offered::Later => return true,
+                Offered::Never => return !self.fall_asleep(core, turn),
+            }
+        }
+        !self.support.holds()
+            || self.mode != Mode::Resting && self.support.admits_tick(core, turn.now)
+    }
+}
+
 /// Sleep.
 impl GroupSchedule {
     fn on_signals(&mut self, core: &mut Node, turn: Turn) -> Option<Input> {
         let signals = self.slot.take_signals();
         self.is_early |= signals.has(Signal::Founded);
-        if self.mode == Mode::Asleep && signals.has(Signal::Elect) {
-            self.wake(core, turn.now, false);
-            self.is_unled = true;
+        if signals.has(Signal::Support) {
+            self.on_support_signal(core, turn);
         }
-        if mem::take(&mut self.is_unled) {
+        if signals.has(Signal::Elect) && self.watches_leader() && core.role() != RoleKind::Leader {
+            self.wake(core, turn.now, false);
+            self.lost_leader = core.leader();
+        }
+        if self.lost_leader.take().is_some_and(|lost| core.leader() == Some(lost)) {
             self.is_early = true;
             return core.leader().map(Input::PeerUnreachable);
         }
-        if self.mode == Mode::Asleep && signals.has(Signal::Wake) {
+        if signals.has(Signal::Wake) && self.watches_leader() {
             self.wake(core, turn.now, true);
         }
         if signals.has(Signal::Offer) && self.mode != Mode::Asleep {
@@ -179,25 +292,25 @@ impl GroupSchedule {
 
     /// A follower that wakes by itself tells its leader, whose heartbeat then comes before the election timeout.
     fn wake(&mut self, core: &mut Node, now: Timestamp, tells_leader: bool) {
+        let has_slept = self.is_asleep();
         self.set_mode(Mode::Awake);
+        self.support.end(core);
         let leader = core.leader().filter(|&leader| leader != self.slot.identity.node);
-        let mut away = Vec::from_iter(core.membership().members());
-        self.scheduler.watcher.with(|watch| {
-            if let Some(leader) = leader.filter(|_| tells_leader) {
-                watch.refuse(self.group(), leader);
-            }
-            // A leader that removes itself is no member.
-            away.extend(leader.filter(|leader| !away.contains(leader)));
-            away.retain(|&member| member != self.slot.identity.node && !watch.is_connected(member));
-        });
+        if let Some(leader) = leader.filter(|_| tells_leader) {
+            self.scheduler.watcher.with(|watch| watch.refuse(self.group(), leader));
+        }
+        let away = self.support.away(core);
+        if core.role() == RoleKind::Leader && !has_slept {
+            return core.vouch(now, &away);
+        }
         core.wake(now, &away);
     }
 }
 
 /// Ticks and elections.
 impl GroupSchedule {
-    fn next_tick(&mut self, core: &Node, turn: Turn) -> Option<Input> {
-        if self.mode == Mode::Asleep {
+    fn next_tick(&mut self, core: &mut Node, turn: Turn) -> Option<Input> {
+        if self.is_asleep() {
             return None;
         }
         self.is_early &= core.leader_in_contact().is_none();
@@ -209,7 +322,7 @@ impl GroupSchedule {
             // For another attempt it queues again.
             Mode::Campaigning => !campaigns || is_timed_out && wants_election,
             Mode::Queued => !wants_election,
-            Mode::Awake | Mode::Asleep => false,
+            Mode::Awake | Mode::Resting | Mode::Asleep => false,
         };
         if has_ended {
             self.set_mode(Mode::Awake);
@@ -219,7 +332,7 @@ impl GroupSchedule {
         }
         let is_muted = is_timed_out && !turn.may_campaign;
         let is_due = !self.has_ticked && !is_muted && core.deadline() <= turn.now;
-        if !is_due || core.role() == RoleKind::Leader && self.fall_asleep(core, turn) {
+        if !is_due || core.role() == RoleKind::Leader && !self.needs_tick(core, turn) {
             return None;
         }
         self.has_ticked = true;
@@ -277,12 +390,12 @@ impl GroupSchedule {
     fn set_mode(&mut self, mode: Mode) {
         match (mem::replace(&mut self.mode, mode), mode) {
             (Mode::Asleep, _) => self.scheduler.watcher.with(|watch| watch.on_awake(self.group())),
-            (Mode::Queued | Mode::Campaigning, Mode::Awake | Mode::Asleep) => {
+            (Mode::Queued | Mode::Campaigning, Mode::Awake | Mode::Resting | Mode::Asleep) => {
                 self.scheduler.end_election(self.group());
             }
-            (Mode::Awake, _) | (_, Mode::Queued | Mode::Campaigning) => {}
+            (Mode::Awake | Mode::Resting, _) | (_, Mode::Queued | Mode::Campaigning) => {}
         }
-        self.slot.is_asleep.store(mode == Mode::Asleep, Ordering::Relaxed);
+        self.slot.is_asleep.store(self.is_asleep(), Ordering::Relaxed);
         self.slot.is_queued.store(mode == Mode::Queued, Ordering::Relaxed);
     }
 
@@ -317,55 +430,6 @@ impl Drop for GroupSchedule {
         self.set_leader(None);
         self.scheduler.budget.count(&mut self.share, 0);
     }
-}
-
-/// Who has caused an input.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Origin {
-    /// A caller, here or at a follower.
-    Caller,
-    Leader,
-    /// Another peer, the transport, or an operator.
-    Other,
-    /// The timers and threads of the node.
-    Own,
-}
-
-impl Origin {
-    fn of(input: &Input, core: &Node) -> Self {
-        match input {
-            Input::Propose(_)
-            | Input::Read { .. }
-            | Input::ChangeMembership(_)
-            | Input::TransferLeadership { .. } => Self::Caller,
-            Input::Message(message)
-                if matches!(message.body(), Body::Propose(_) | Body::ReadIndex(_)) =>
-            {
-                Self::Caller
-            }
-            Input::Message(message) if core.leader() == Some(message.from) => Self::Leader,
-            Input::Message(_) | Input::PeerUnreachable(_) | Input::Campaign | Input::StepDown => {
-                Self::Other
-            }
-            Input::Tick
-            | Input::AcceptForwarded(_)
-            | Input::Persisted(_)
-            | Input::EntriesFetched(_)
-            | Input::Applied(_)
-            | Input::ApplyFailed(_)
-            | Input::DurablyApplied(_)
-            | Input::Compact
-            | Input::SnapshotTaken(_)
-            | Input::SnapshotSent(_) => Self::Own,
-        }
-    }
-}
-
-/// Whether the leader passes on what a caller has proposed at another member.
-fn has_command(input: &Input) -> bool {
-    let Input::Message(message) = input else { return false };
-    let Body::AppendEntries(append) = message.body() else { return false };
-    append.entries().last().is_some_and(|entry| matches!(entry.payload, Payload::Command(_)))
 }
 
 fn point_of(core: &Node) -> SleepPoint {

@@ -20,7 +20,7 @@ use crate::unpoisoned::lock;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::host";
 
-/// The least time between two host messages to a peer: each takes one of 30 streams of QUIC for a round trip.
+/// The least time between two flushes, in which notes gather.
 const FLUSH_PAUSE: Duration = Duration::from_millis(5);
 /// Followers wake for elections while fewer groups wait for a cycle or a campaign, and a few after each pause in any case.
 const BACKLOG_MAX: usize = 128;
@@ -142,6 +142,7 @@ impl Supervisor {
             watch.on_tick(if wants_none { u64::MAX } else { leading }, is_stalled);
         });
         parts.watcher.review_transfers();
+        parts.watcher.review_windows();
         parts.machine.replace_held_threads();
         if parts.scheduler.budget.set_groups(parts.registry.len()) {
             parts.watcher.slots.all().iter().for_each(|slot| slot.ring());
@@ -151,7 +152,7 @@ impl Supervisor {
         }
         self.ticks = (self.ticks + 1) % silent_ticks_max(&parts.settings);
         if self.ticks == 0 {
-            parts.unknown.on_election_timeout();
+            parts.unknown.on_election_timeout(parts.watcher.absent_members());
         }
     }
 

@@ -9,6 +9,8 @@
 //!    several times in a row, that lists its groups, and those that differ wake. This repairs lost notes, restarts, members
 //!    that return and groups that stop alone.
 //!
+//! A host watches the leadership of a group that is awake in the same way. To wake such a group returns it to its own timers.
+//!
 //! To wake is always harmless, and to sleep on only takes time: nothing here changes a term, a vote or a log.
 
 mod digests;

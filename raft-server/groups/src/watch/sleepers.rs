@@ -120,6 +120,24 @@ impl Watch {
         true
     }
 
+    /// Watches a leadership as it would a sleep, in place of what it knows of the group. It sends no note.
+    pub(crate) fn support(
+        &mut self,
+        group: GroupId,
+        leader: NodeId,
+        point: SleepPoint,
+        membership: &Arc<Membership>,
+    ) {
+        self.on_awake(group);
+        let sleeper = Sleeper { leader, point, membership: Arc::clone(membership) };
+        self.toggle(group, &sleeper);
+        self.sleepers.insert(group, sleeper);
+    }
+
+    pub(crate) fn watches(&self, group: GroupId) -> bool {
+        self.sleepers.contains_key(&group)
+    }
+
     /// A member does not sleep with this leader, which has to send heartbeats.
     pub fn refuse(&mut self, group: GroupId, leader: NodeId) {
         self.actions.push(Action::Send(leader, WatchNote::Wake(group)));

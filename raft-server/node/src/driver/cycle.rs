@@ -204,6 +204,7 @@ impl Driver {
             self.life.deadline(),
             self.forwarding.deadline(),
             self.handover.deadline(),
+            self.digests.deadline().filter(|_| self.is_resting()),
             self.stored_commit.deadline,
         ];
         let of_core = if self.is_resting() || self.is_muted() {
@@ -278,6 +279,9 @@ impl Driver {
         arrivals.reset_weights();
         // Among thousands of groups it would have left the caches by the next cycle.
         self.arrivals = (self.schedule.is_none() && !is_idle).then_some(arrivals);
+        if self.is_resting() {
+            self.shared.running_clock.on_rest();
+        }
         if is_idle || self.is_resting() {
             self.shrink();
         }

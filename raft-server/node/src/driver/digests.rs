@@ -60,6 +60,12 @@ impl DigestComparison {
         }
     }
 
+    /// When a follower repeats its digests.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        let is_open = *self.own.last_key_value()?.0 > self.responded_to;
+        (is_open && self.leader? != self.shared.identity.node).then_some(self.send_at)
+    }
+
     /// Takes the digests of this node and of peers, and sends those that are due.
     pub(super) fn take(
         &mut self,

@@ -29,10 +29,10 @@ impl Driver {
         self.clock.host().simulation().is_none_or(|host| host.has_timers())
     }
 
-    /// A follower that sleeps has contact through its host.
+    /// A follower may have contact through its host.
     pub(super) fn leader_in_contact(&self) -> Option<NodeId> {
-        let is_asleep = self.schedule.as_ref().is_some_and(|schedule| schedule.is_asleep());
-        if is_asleep { self.core.leader() } else { self.core.leader_in_contact() }
+        let is_watched = self.schedule.as_ref().is_some_and(|schedule| schedule.watches_leader());
+        if is_watched { self.core.leader() } else { self.core.leader_in_contact() }
     }
 
     /// Whether the host has no memory for further entries of this group.

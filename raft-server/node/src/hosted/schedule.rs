@@ -19,8 +19,13 @@ pub trait Schedule: Send {
     /// Whether the deadline of the core does not count: no cycle runs until something arrives.
     fn withholds_ticks(&self) -> bool;
 
-    /// Whether the host watches the leader in place of the core.
+    /// Whether the group is idle and gets no ticks.
     fn is_asleep(&self) -> bool;
+
+    /// Whether the host watches the leader in place of the core.
+    fn watches_leader(&self) -> bool {
+        self.is_asleep()
+    }
 
     /// Whether the group takes no further entries, because the host lacks the memory.
     fn is_over_budget(&self) -> bool;

@@ -57,7 +57,7 @@ pub(super) async fn fall_asleep(hosts: &Arc<Hosts>) {
             hosts.ids().into_iter().filter_map(|node| Some(hosts.host(node)?.status()));
         statuses.all(|status| status.asleep == status.running)
     };
-    if hosts.setup.sleep_after.is_some() {
+    if hosts.setup.sleep_after.is_some() || !hosts.setup.is_mixed() {
         hosts.count("sleeps", 1);
         expect(hosts, "idle groups fall asleep", all_sleep).await;
     }

@@ -247,6 +247,7 @@ impl Hosts {
         .settings(self.setup.settings(world))
         .limits(self.setup.limits(world))
         .spread_leaders(self.setup.spreads_leaders)
+        .host_liveness(!self.setup.is_mixed() || world.one_in(2))
         .recording(replayed::ring_bytes(self.setup.seed) * self.groups.len())
         .peers(self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect())
         .snapshot_options(self.machines.measuring(node))

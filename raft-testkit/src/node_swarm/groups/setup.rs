@@ -31,6 +31,11 @@ impl Setup {
         }
     }
 
+    /// Whether processes without host liveness, as of release 0.1.2, run among the others.
+    pub(super) const fn is_mixed(&self) -> bool {
+        self.seed % 4 == 3
+    }
+
     /// Those of one process. Only the times are those of the others.
     pub(super) fn settings(&self, world: &Shared) -> Settings {
         let mut settings = random_settings(world);
@@ -45,6 +50,7 @@ impl Setup {
         let mut limits = HostLimits::default();
         limits.entry_bytes_max = world.random(|prng| *prng.pick(&[100, 1_000, 1 << 20]));
         limits.elections_max = world.random(|prng| *prng.pick(&[1, 8, 512]));
+        limits.link_bytes_max = world.random(|prng| *prng.pick(&[1_000, 1 << 20]));
         limits.snapshots_sending_max = world.random(|prng| *prng.pick(&[1, 4]));
         limits.queues = queue_limits(world.millis(150..500));
         limits.log.slack_bytes = 1 << 10;

@@ -8,11 +8,8 @@ impl Leader {
     /// Whether the next heartbeat would only keep the followers from campaigning.
     pub(crate) fn is_idle(&self, state: &NodeState, is_away: impl Fn(NodeId) -> bool) -> bool {
         self.announced_commit == state.log().last().index
-            && self.reads.count() == 0
-            && self.transfer_target().is_none()
-            && !self.preference.is_waiting()
-            && self.membership_changes.waiting_promotions().next().is_none()
-            && self.replication.is_idle(state, is_away)
+            && !self.awaits_heartbeat()
+            && self.followers_are_level(state, is_away)
             && state.incarnations.to_pin(state.config().identity, state.membership()).is_empty()
     }
 
@@ -21,6 +18,37 @@ impl Leader {
         self.announced_commit = LogIndex::ZERO;
         self.heartbeat_deadline = self.heartbeat_deadline.min(state.now());
         self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
-        self.replication.wake(state, away);
+        self.replication.wake(state, away, LogIndex::ZERO);
+    }
+
+    /// A follower that lacks entries has to show by itself that it keeps up.
+    pub(crate) fn vouch(&mut self, state: &NodeState, away: &[NodeId]) {
+        self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
+        self.replication.wake(state, away, state.log().last().index);
+    }
+
+    pub(crate) fn postpone_heartbeat(&mut self, state: &NodeState) {
+        if !self.awaits_heartbeat() {
+            self.heartbeat_deadline = state.now().after(state.config().heartbeat_interval);
+        }
+    }
+
+    pub(crate) fn is_commit_announced(&self, state: &NodeState) -> bool {
+        self.announced_commit == state.commit_index()
+    }
+
+    pub(crate) fn followers_are_level(
+        &self,
+        state: &NodeState,
+        is_away: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        self.replication.is_idle(state, is_away)
+    }
+
+    fn awaits_heartbeat(&self) -> bool {
+        self.reads.count() > 0
+            || self.transfer_target().is_some()
+            || self.preference.is_waiting()
+            || self.membership_changes.waiting_promotions().next().is_some()
     }
 }

@@ -3,7 +3,7 @@
 use super::Replication;
 use crate::progress::Progress;
 use crate::state::NodeState;
-use crate::types::{NodeId, Timestamp};
+use crate::types::{LogIndex, NodeId, Timestamp};
 
 impl Replication {
     /// Whether a quorum has responded within the last election timeout (thesis §6.2).
@@ -39,10 +39,18 @@ impl Replication {
     }
 
     /// The time of a sleep does not count against the followers that had responded to the last round, unless they are away:
-    /// a learner that has died meanwhile must not be promoted.
-    pub(in crate::role::leader) fn wake(&mut self, state: &NodeState, away: &[NodeId]) {
+    /// a learner that has died meanwhile must not be promoted. They must also have the entry `held`.
+    pub(in crate::role::leader) fn wake(
+        &mut self,
+        state: &NodeState,
+        away: &[NodeId],
+        held: LogIndex,
+    ) {
         for (node, progress) in self.progress.iter_mut() {
-            if progress.round_acknowledged == self.round && !away.contains(node) {
+            if progress.round_acknowledged == self.round
+                && progress.match_index >= held
+                && !away.contains(node)
+            {
                 progress.last_contact = state.now();
                 progress.catch_up.restart_round(state.now());
             }
