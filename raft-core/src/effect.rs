@@ -263,6 +263,9 @@ pub enum Budget {
     /// The requests that the node has taken and whose callers have no response.
     #[error("too many requests have no response yet")]
     Pending,
+    /// The disk of a host of many groups, or the disks of too many other voters, have less free space than their reserve.
+    #[error("too little disk space is free: add space, compact logs, or destroy or move groups")]
+    DiskSpace,
 }
 
 /// The age of a state, for messages.

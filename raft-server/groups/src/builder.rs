@@ -16,7 +16,7 @@ use crate::connections::{HostInbox, Liveness, UnknownGroups, Watcher, Wires};
 use crate::error::HostStartError;
 use crate::host::GroupHost;
 use crate::limits::HostLimits;
-use crate::log::write_log;
+use crate::log::{Disk, DiskOptions, LogQueue, write_log};
 use crate::parts::{AdjustHistory, AdjustSnapshots, Parts};
 use crate::registry::Registry;
 use crate::scheduling::Scheduler;
@@ -40,6 +40,7 @@ pub struct GroupHostBuilder {
     recording_bytes_max: Option<usize>,
     store: Option<Box<dyn LogStore>>,
     snapshots: Option<Arc<dyn SnapshotStores>>,
+    pub(crate) disk: DiskOptions,
     /// Applied before those of the embedder.
     pub(crate) disk_options: AdjustSnapshots,
     snapshot_options: AdjustSnapshots,
@@ -65,6 +66,7 @@ impl GroupHost {
             recording_bytes_max: None,
             store: None,
             snapshots: None,
+            disk: DiskOptions::default(),
             disk_options: Box::new(|options| options),
             snapshot_options: Box::new(|options| options),
             history_options: Vec::new(),
@@ -193,11 +195,12 @@ impl GroupHostBuilder {
         let config = self.check()?;
         let machine =
             Arc::new(Machine::new(self.identity.node, &self.limits, self.simulation.take()));
-        let options = self.limits.log;
-        let opened = machine.call(NodeThread::Log, None, move || open(store, &*snapshots, options));
-        let log = opened.await.map_err(HostStartError::Interrupted)??;
+        let (options, disk) = (self.limits.log, std::mem::take(&mut self.disk));
+        let opened =
+            machine.call(NodeThread::Log, None, move || open(store, &*snapshots, options, disk));
+        let (log, disk) = opened.await.map_err(HostStartError::Interrupted)??;
         let spreads_leaders = self.spreads_leaders;
-        let parts = Arc::new(self.into_parts(machine, &log));
+        let parts = Arc::new(self.into_parts(machine, &log, &disk));
 
         let (identity, unknown) = (parts.identity, Arc::clone(&parts.unknown));
         let inbox = HostInbox { identity, watcher: Arc::downgrade(&parts.watcher), unknown };
@@ -206,7 +209,7 @@ impl GroupHostBuilder {
             config.check_transport(message_bytes_max)?;
         }
         parts.watcher.wires.transport.get_or_init(|| transport);
-        let writer = write_log(log, Arc::clone(&parts.log), Arc::clone(&parts.machine));
+        let writer = write_log(log, disk, Arc::clone(&parts.log), Arc::clone(&parts.machine));
         parts.machine.spawn_work(NodeThread::Log, None, Box::pin(writer));
         parts.machine.spawn(Supervisor::new(Arc::clone(&parts), spreads_leaders).run());
         Ok(GroupHost::new(parts))
@@ -222,7 +225,7 @@ impl GroupHostBuilder {
         Ok(Config::new(self.identity, self.seed, self.settings.clone())?)
     }
 
-    fn into_parts(self, machine: Arc<Machine>, log: &SharedLog) -> Parts {
+    fn into_parts(self, machine: Arc<Machine>, log: &SharedLog, disk: &Disk) -> Parts {
         let Self { identity, settings, limits, disk_options, snapshot_options, .. } = self;
         let registry = Arc::new(Registry::new(identity, log.groups(), log.tombstones()));
         let wires = Arc::new(Wires::new(identity, &limits));
@@ -231,12 +234,13 @@ impl GroupHostBuilder {
         let liveness =
             Liveness::new(self.keeps_liveness && settings.pre_vote && settings.check_quorum);
         let watcher = Arc::new(Watcher::new(watch, wires, liveness));
-        let scheduler = Scheduler::new(
+        let mut scheduler = Scheduler::new(
             Arc::clone(&watcher),
             &limits,
             self.sleep_after,
             self.recording_bytes_max,
         );
+        scheduler.space = Arc::clone(&disk.space);
         scheduler.budget.set_groups(registry.len());
         Parts {
             identity,
@@ -246,7 +250,7 @@ impl GroupHostBuilder {
             snapshot_options: Box::new(move |options| snapshot_options(disk_options(options))),
             history_options: self.history_options,
             machine,
-            log: Arc::default(),
+            log: Arc::new(LogQueue::new(Arc::clone(&disk.space))),
             snapshots: Mutex::new(self.snapshots),
             unknown: Arc::new(UnknownGroups::new(Arc::clone(&registry))),
             registry,
@@ -266,13 +270,15 @@ fn open(
     store: Box<dyn LogStore>,
     snapshots: &dyn SnapshotStores,
     options: SharedLogOptions,
-) -> Result<SharedLog, HostStartError> {
+    disk: DiskOptions,
+) -> Result<(SharedLog, Disk), HostStartError> {
     let log = SharedLog::open(store, options)?;
     let groups: BTreeSet<_> = log.groups().collect();
     for (group, incarnation) in snapshots.list()?.into_iter().filter(|it| !groups.contains(it)) {
         snapshots.remove(group, incarnation)?;
     }
-    Ok(log)
+    let disk = Disk::open(disk, log.directory());
+    Ok((log, disk))
 }
 
 impl fmt::Debug for GroupHostBuilder {

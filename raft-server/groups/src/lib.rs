@@ -67,6 +67,7 @@ mod registry;
 mod salvage;
 mod scheduling;
 mod slots;
+mod space_options;
 mod start;
 mod supervisor;
 mod threads;

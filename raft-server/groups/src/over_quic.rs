@@ -36,7 +36,7 @@ impl GroupHost {
     /// A builder that lacks only the [peers](GroupHostBuilder::peers). Needs the feature `quic`.
     ///
     /// The certificate names the cluster and the node, and is loaded again when its files change. The log and the snapshots are
-    /// files, in `log` and `snapshots` of `directory`; they are opened and locked now, and snapshots leave
+    /// files, in `log` and `snapshots` of `directory`; they are opened and locked now, and both leave
     /// [a reserve](QuicOptions::reserve_bytes) on their disk. `listen` is bound at the start, for UDP and, if it is free, for the
     /// fallback to TCP; [`local_address`](Self::local_address) returns it.
     ///
@@ -60,6 +60,7 @@ impl GroupHost {
         let sample = Arc::new(AtomicU64::new(free_bytes(&path)));
         let watched = Arc::downgrade(&sample);
         let (reserve_bytes, rate) = (quic.reserve_bytes, quic.snapshot_bytes_per_second_max);
+        builder.disk.reserve_bytes = Some(reserve_bytes);
         builder.disk_options = Box::new(move |options| {
             let sample = Arc::clone(&sample);
             let free_bytes = move || sample.load(Ordering::Relaxed);

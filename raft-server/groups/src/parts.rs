@@ -140,6 +140,10 @@ impl Parts {
         findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
         let unknown = self.unknown.with_leaders();
         findings.extend((unknown > 0).then_some(Finding::UnknownGroups(unknown)));
+        let space = &self.log.space;
+        let (free_bytes, reserve_bytes) = (space.free_bytes(), space.reserve_bytes);
+        findings
+            .extend(space.is_low().then_some(Finding::LowOnSpace { free_bytes, reserve_bytes }));
         let slow_write = self.log.progress().writing_for().filter(|&time| time >= SLOW_WRITE);
         findings.extend(slow_write.map(Finding::SlowLogWrite));
         let held = self.machine.held(NodeThread::Apply).into_iter().take(Finding::GROUPS_MAX);

@@ -11,3 +11,4 @@ mod life;
 mod machine;
 mod sharing;
 mod sleep_schedules;
+mod space;

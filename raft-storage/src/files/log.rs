@@ -204,6 +204,11 @@ impl Log {
             }
         }
         let kept = self.options.segments_min.saturating_sub(self.segments.len()).max(1);
+        self.remove_unused(shared, kept);
+    }
+
+    /// Removes all but `kept` of the unused segments.
+    pub(super) fn remove_unused(&mut self, shared: &Shared, kept: usize) {
         let surplus = ..self.unused.len().saturating_sub(kept);
         let paths: Vec<_> = self.unused.range(surplus).map(|it| it.path().to_owned()).collect();
         let _space = shared.removals.before_removal(&paths);

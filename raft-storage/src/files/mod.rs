@@ -91,6 +91,16 @@ impl LogStore for FileLogStore {
         log.compact(&self.shared, up_to)
     }
 
+    fn directory(&self) -> Option<&str> {
+        self.shared.directory.to_str()
+    }
+
+    fn release_spare_space(&mut self) {
+        if let Some(log) = self.log.as_mut().filter(|_| self.shared.poison.check().is_ok()) {
+            log.remove_unused(&self.shared, 1);
+        }
+    }
+
     fn reader(&self) -> Box<dyn LogReader> {
         Box::new(read::FileLogReader { shared: Arc::clone(&self.shared) })
     }

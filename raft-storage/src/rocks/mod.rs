@@ -215,6 +215,10 @@ impl LogStore for RocksLogStore {
         self.shared.poison.on_error(&self.shared.directory, outcome)
     }
 
+    fn directory(&self) -> Option<&str> {
+        self.shared.directory.to_str()
+    }
+
     fn reader(&self) -> Box<dyn LogReader> {
         Box::new(read::RocksLogReader { shared: Arc::clone(&self.shared) })
     }

@@ -19,10 +19,20 @@ const PACE: u64 = 4;
 const SLACK_BYTES_MIN: u64 = 1 << 10;
 /// A record of copies ends with the entry that reaches this weight: a reader of one entry reads all of it.
 const COPY_BYTES_MAX: u64 = 64 << 10;
+/// On a disk that is low on space, the unneeded records may take this fraction of what they usually may.
+const LOW_SPACE_PARTS: u64 = 32;
+
+/// The free space of the disk.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Room {
+    pub(super) bytes: u64,
+    pub(super) is_low: bool,
+}
 
 /// How far the records are cleaned.
 #[derive(Debug)]
 pub(super) struct Cleaner {
+    pub(super) room: Room,
     slack_bytes: u64,
     /// No record up to this one is needed once the staged records are durable.
     cleaned: LogIndex,
@@ -42,6 +52,7 @@ impl Cleaner {
     pub(super) fn new(options: SharedLogOptions, base: LogIndex, stored_bytes: u64) -> Self {
         Self {
             slack_bytes: options.slack_bytes.max(SLACK_BYTES_MIN),
+            room: Room { bytes: u64::MAX, is_low: false },
             cleaned: base,
             cleaned_bytes: 0,
             uncleaned_bytes: stored_bytes,
@@ -75,6 +86,7 @@ impl Cleaner {
     ) -> Result<(), StoreError> {
         assert!(contents.batch.is_empty(), "copies are the first records of their batch");
         let mut has_compacted = self.compact(store)?;
+        let cleaned_before = self.cleaned;
         if self.is_due(contents) {
             self.copy_oldest(contents, reader)?;
             self.copied_bytes += contents.batch.bytes();
@@ -82,7 +94,7 @@ impl Cleaner {
         if contents.batch.is_empty() {
             has_compacted |= self.compact(store)?;
             // The caller takes the next step, and a log in files frees segments, only after a write.
-            if has_compacted || self.is_due(contents) {
+            if has_compacted || self.cleaned > cleaned_before && self.is_due(contents) {
                 contents.batch.push(&Head::Filler, &[]);
             }
         }
@@ -90,14 +102,20 @@ impl Cleaner {
         Ok(())
     }
 
-    const fn is_due(&self, contents: &Contents) -> bool {
-        self.uncleaned_bytes
-            > contents.live_bytes.saturating_mul(2).saturating_add(self.slack_bytes)
+    fn is_due(&self, contents: &Contents) -> bool {
+        let unneeded_bytes_max =
+            self.tolerated(contents.live_bytes.saturating_add(self.slack_bytes));
+        self.uncleaned_bytes > contents.live_bytes.saturating_add(unneeded_bytes_max)
+    }
+
+    /// How many of these unneeded bytes the disk has room for.
+    fn tolerated(&self, bytes: u64) -> u64 {
+        if self.room.is_low { (bytes / LOW_SPACE_PARTS).max(SLACK_BYTES_MIN) } else { bytes }
     }
 
     /// Compacts the store if that frees enough. All copies must be durable.
     fn compact(&mut self, store: &mut dyn LogStore) -> Result<bool, StoreError> {
-        if self.cleaned_bytes < self.slack_bytes / 4 {
+        if self.cleaned_bytes < self.tolerated(self.slack_bytes) / 4 {
             return Ok(false);
         }
         store.compact(LogId::new(TERM, self.cleaned))?;
@@ -114,11 +132,19 @@ impl Cleaner {
         let step_bytes = STEP_BYTES_MIN.min(self.slack_bytes / 4).max(PACE * self.written_bytes);
         let (last, mut read_bytes) = (contents.batch.durable(), 0);
         let mut live = BTreeMap::new();
+        // The next batch also has the changes of the groups, and a store may write a batch twice.
+        let mut room_bytes = self.room.bytes / 2;
         // A read is limited by the weight of records, which is more than their size.
-        while read_bytes < step_bytes && self.cleaned < last {
+        'step: while read_bytes < step_bytes && self.cleaned < last {
             for record in read_records(reader, self.cleaned.next(), last, step_bytes - read_bytes)?
             {
                 let record = Record::decode(&record)?;
+                if is_needed(&record, contents) {
+                    let Some(left) = room_bytes.checked_sub(record.place.bytes) else {
+                        break 'step;
+                    };
+                    room_bytes = left;
+                }
                 keep_live(&record, contents, &mut live)?;
                 self.cleaned = record.place.index;
                 read_bytes += record.place.bytes;
@@ -137,6 +163,20 @@ impl Cleaner {
         }
         Ok(())
     }
+}
+
+/// Whether cleaning has to copy a part of this record.
+fn is_needed(record: &Record, contents: &Contents) -> bool {
+    let (Some(id), index) = (record.head.group(), record.place.index) else { return false };
+    let Some(group) = contents.groups.get(&id) else {
+        return contents.tombstones.get(&id).is_some_and(|it| it.record.index == index);
+    };
+    let Some((first, last)) = record.entries.first().zip(record.entries.last()) else {
+        return index == group.state_record.index;
+    };
+    let places = group.places.lock();
+    let mut runs = places.runs_from(first.index()).take_while(|run| run.first <= last.index());
+    runs.any(|run| run.record == index)
 }
 
 /// Stages a live state or tombstone again, and adds the live entries of the record to `live`.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use raft_core::ports::{LogReader, LogStore, StoreError};
 use raft_core::{BrokenMark, GroupId, Incarnation, LogId, Persist, Recovered};
 
-use super::clean::Cleaner;
+use super::clean::{Cleaner, Room};
 use super::contents::Contents;
 use super::group::Group;
 use super::options::SharedLogOptions;
@@ -167,6 +167,21 @@ impl SharedLog {
         }
         let outcome = self.cleaner.step(&mut self.contents, &mut *self.store, &mut *self.reader);
         self.stop_on_error(outcome)
+    }
+
+    /// Tells the next calls of [`clean`](Self::clean) how much they may write. Cleaning pauses at a record whose copy does
+    /// not fit. While the disk `is_low` on space, cleaning ignores most of the slack and frees nearly all unneeded records.
+    pub fn set_room(&mut self, bytes: u64, is_low: bool) {
+        self.cleaner.room = Room { bytes, is_low };
+        if is_low {
+            self.store.release_spare_space();
+        }
+    }
+
+    /// The [directory](LogStore::directory) of the store.
+    #[must_use]
+    pub fn directory(&self) -> Option<&Path> {
+        self.store.directory().map(Path::new)
     }
 
     /// The space that the log takes.

@@ -4,5 +4,6 @@ mod changes;
 mod cleaning;
 mod disk;
 mod format;
+mod little_space;
 mod random;
 mod suite;

@@ -123,6 +123,15 @@ impl<S: LogStore> LogStore for Port<S> {
         self.with(|store| store.compact(up_to))
     }
 
+    /// A simulation decides how much space is free.
+    fn directory(&self) -> Option<&str> {
+        None
+    }
+
+    fn release_spare_space(&mut self) {
+        self.with(S::release_spare_space);
+    }
+
     fn reader(&self) -> Box<dyn LogReader> {
         Box::new(Port::new(&self.host, Some(self.with(|store| store.reader()))))
     }

@@ -1,15 +1,17 @@
 //! What waits for the shared log.
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use raft_core::ports::{LogReader, StoreError};
-use raft_core::{BrokenMark, GroupId, Incarnation, Persist, Recovered};
+use raft_core::{BrokenMark, Entry, GroupId, Incarnation, Persist, Recovered};
 use raft_server_node::hosted::{LogReports, LogTask};
 use raft_storage::shared_log::SharedLogUsage;
 use tokio::sync::{Notify, oneshot, watch};
 
+use super::space::Space;
 use crate::unpoisoned::lock;
 
 /// Gets the outcome of a request once everything before it is durable.
@@ -33,6 +35,9 @@ pub(super) enum Request {
 pub(crate) struct LogQueue {
     state: Mutex<State>,
     filled: Notify,
+    pub(crate) space: Arc<Space>,
+    /// Whether the writer is to read the free space, even without a request.
+    pub(super) is_sample_due: AtomicBool,
     progress: Mutex<LogProgress>,
     /// Set when the log has failed.
     pub(crate) failure: watch::Sender<Option<Arc<StoreError>>>,
@@ -55,7 +60,25 @@ pub(crate) struct LogProgress {
     pub(super) writing_since: Option<Instant>,
 }
 
+impl Request {
+    /// About the disk space that its entries take.
+    pub(super) fn entry_bytes(&self) -> u64 {
+        let Self::Task(LogTask::Persist(change)) = self else { return 0 };
+        change.entries.iter().map(Entry::weight_bytes).sum()
+    }
+}
+
 impl LogQueue {
+    pub(crate) fn new(space: Arc<Space>) -> Self {
+        Self { space, ..Self::default() }
+    }
+
+    /// Has the writer read the free space, and continue a cleaning that has waited for space.
+    pub(crate) fn request_sample(&self) {
+        self.is_sample_due.store(true, Ordering::Relaxed);
+        self.filled.notify_one();
+    }
+
     /// The contents of the log of a group, if it exists.
     pub(crate) async fn recovered(
         &self,
@@ -114,7 +137,10 @@ impl LogQueue {
             return;
         }
         let was_empty = state.requests.is_empty();
-        state.requests.extend(requests.into_iter().map(|request| (group, request)));
+        for request in requests {
+            self.space.queued_bytes.fetch_add(request.entry_bytes(), Ordering::Relaxed);
+            state.requests.push((group, request));
+        }
         drop(state);
         if was_empty {
             self.filled.notify_one();
@@ -127,6 +153,7 @@ impl LogQueue {
             {
                 let mut state = lock(&self.state);
                 mem::swap(&mut state.requests, batch);
+                let waits = waits && !self.is_sample_due.load(Ordering::Relaxed);
                 if !batch.is_empty() || state.is_closed || !waits {
                     return !batch.is_empty() || !state.is_closed;
                 }

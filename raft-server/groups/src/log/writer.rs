@@ -1,6 +1,7 @@
 //! The thread that writes the shared log.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use raft_core::ports::StoreError;
@@ -9,6 +10,7 @@ use raft_server_node::hosted::{LogReports, LogTask};
 use raft_storage::shared_log::SharedLog;
 use rustc_hash::FxHashMap;
 
+use super::disk::Disk;
 use super::queue::{LogQueue, Reply, Request};
 use crate::threads::{Machine, catch_panic};
 
@@ -22,6 +24,7 @@ type SendReply = Box<dyn FnOnce(&SharedLog) + Send>;
 
 struct Writer {
     log: SharedLog,
+    disk: Disk,
     /// The groups whose nodes use the log. The tasks of others are dropped.
     open: FxHashMap<GroupId, OpenGroup>,
     /// The groups with changes in this batch.
@@ -38,19 +41,28 @@ struct OpenGroup {
 
 /// Writes all that waits with one sync, again and again, until the queue is closed or the store fails. A failure stops
 /// all groups: it is unknown what is on the disk.
-pub(crate) async fn write_log(log: SharedLog, queue: Arc<LogQueue>, machine: Arc<Machine>) {
+pub(crate) async fn write_log(
+    log: SharedLog,
+    disk: Disk,
+    queue: Arc<LogQueue>,
+    machine: Arc<Machine>,
+) {
     let open = FxHashMap::default();
-    let mut writer = Writer { log, open, changed: Vec::new(), replies: Vec::new() };
+    let mut writer = Writer { log, disk, open, changed: Vec::new(), replies: Vec::new() };
     let mut batch = Vec::new();
     let mut waits = false;
     while queue.take(&mut batch, waits).await {
-        queue.update(|progress| progress.writing_since = Some(Instant::now()));
-        machine.simulate_write().await;
+        if !batch.is_empty() || writer.log.has_staged() {
+            queue.update(|progress| progress.writing_since = Some(Instant::now()));
+            machine.simulate_write().await;
+        }
         let written = catch_panic(|| writer.write(&mut batch, &queue))
             .unwrap_or_else(|message| Err(StoreError::Poisoned(format!("a panic: {message}"))));
         queue.update(|progress| progress.writing_since = None);
         if let Err(error) = written {
             writer.fail(error, &queue);
+            // If the disk is full, the next start needs the space of the reserve file to open the store.
+            let _ = catch_panic(|| writer.disk.sample(0));
             break;
         }
         waits = !writer.log.has_staged();
@@ -66,14 +78,22 @@ impl Writer {
         batch: &mut Vec<(GroupId, Request)>,
         queue: &LogQueue,
     ) -> Result<(), StoreError> {
+        if queue.is_sample_due.swap(false, Ordering::Relaxed) {
+            self.disk.sample(0);
+        }
+        let bytes_max = BATCH_BYTES_MAX.min(self.disk.batch_bytes_max());
         let mut requests = batch.drain(..).peekable();
         loop {
             let (began, copied_bytes) = (Instant::now(), self.log.staged_bytes());
-            while self.log.staged_bytes() - copied_bytes < BATCH_BYTES_MAX
+            let mut entry_bytes = 0;
+            while self.log.staged_bytes() - copied_bytes < bytes_max
                 && let Some((group, request)) = requests.next()
             {
+                entry_bytes += request.entry_bytes();
                 self.stage(group, request);
             }
+            self.disk.before_write(self.log.staged_bytes());
+            queue.space.queued_bytes.fetch_sub(entry_bytes, Ordering::Relaxed);
             self.sync(began, queue)?;
             if requests.peek().is_none() {
                 return Ok(());
@@ -94,6 +114,7 @@ impl Writer {
             }
         }
         self.replies.drain(..).for_each(|reply| reply(&self.log));
+        self.disk.limit_cleaning(&mut self.log);
         self.log.clean()?;
         queue.update(|progress| {
             progress.syncs += syncs;

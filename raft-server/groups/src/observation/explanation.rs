@@ -66,6 +66,13 @@ pub enum Finding {
     ConnectionFailed(NodeId, String),
     /// A member of this group cannot catch up, because it refuses a snapshot.
     SnapshotRefused(GroupId, RefusedSnapshot),
+    /// The disk of the log is low on space, so commands are refused.
+    LowOnSpace {
+        /// What is free.
+        free_bytes: u64,
+        /// The [reserve](crate::GroupHostBuilder::reserve_bytes).
+        reserve_bytes: u64,
+    },
 }
 
 impl Finding {
@@ -123,6 +130,12 @@ impl fmt::Display for Finding {
                 write!(f, "the connection to host {peer} fails: {error}")
             }
             Self::SnapshotRefused(group, refused) => write!(f, "in group {group} {refused}"),
+            Self::LowOnSpace { free_bytes, reserve_bytes } => write!(
+                f,
+                "the disk has {} free and its reserve is {}, so commands are refused: add space, compact logs, or destroy or move groups",
+                ReadableBytes(*free_bytes),
+                ReadableBytes(*reserve_bytes)
+            ),
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",

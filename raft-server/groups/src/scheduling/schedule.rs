@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use raft_core::{GroupId, Input, Node, NodeId, RoleKind, Timestamp};
 use raft_server_node::Removal;
-use raft_server_node::hosted::{Doorbell, Schedule, Turn};
+use raft_server_node::hosted::{Doorbell, Schedule, SpaceLevel, Turn};
 use tokio::time::Instant;
 
 use super::budget::Share;
@@ -139,7 +139,15 @@ impl Schedule for GroupSchedule {
     }
 
     fn is_low_on_space(&self) -> bool {
-        self.scheduler.is_low_on_space.load(Ordering::Relaxed)
+        self.scheduler.is_low_on_space.load(Ordering::Relaxed) || self.scheduler.space.is_low()
+    }
+
+    fn space_level(&self) -> SpaceLevel {
+        self.scheduler.space.level()
+    }
+
+    fn frees_space(&self, command: &[u8]) -> bool {
+        self.scheduler.space.frees_space.as_ref().is_some_and(|selects| selects(command))
     }
 }
 

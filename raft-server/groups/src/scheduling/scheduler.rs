@@ -11,6 +11,7 @@ use super::budget::Budget;
 use super::elections::{Elections, Urgency};
 use crate::connections::Watcher;
 use crate::limits::HostLimits;
+use crate::log::Space;
 use crate::unpoisoned::lock;
 
 /// The places for elections, the watch and the budget of a host.
@@ -21,6 +22,7 @@ pub(crate) struct Scheduler {
     pub(crate) leading: AtomicU64,
     /// Whether the disk has less free space than its reserve.
     pub(crate) is_low_on_space: AtomicBool,
+    pub(crate) space: Arc<Space>,
     /// How long after its last request a group falls asleep; `None` if none does.
     pub(super) sleep_after: Option<Duration>,
     pub(super) announcements: AnnouncementRate,
@@ -39,6 +41,7 @@ impl Scheduler {
             budget: Budget::new(limits.entry_bytes_max, recording_bytes_max),
             leading: AtomicU64::new(0),
             is_low_on_space: AtomicBool::new(false),
+            space: Arc::default(),
             sleep_after,
             announcements: AnnouncementRate::default(),
             elections: Mutex::new(Elections::new(limits.elections_max)),

@@ -19,16 +19,24 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The leaders that wake after one sample. They stay awake until they have transferred their leadership.
 const WOKEN_MAX: usize = 256;
 
-/// Samples the disk of the snapshot options, if they have one. When the space has become low, each group that this host
+/// Samples the disks of the log and of the snapshots. When the space has become low, each group that this host
 /// leads wakes once, to look for a healthier voter.
 pub(super) async fn watch_space(parts: &Parts) -> Infallible {
     let options = (parts.snapshot_options)(SnapshotOptions::new(MemSnapshotStore::new()));
-    let Some(check) = options.low_space_check() else { return std::future::pending().await };
+    let (check, space) = (options.low_space_check(), &parts.log.space);
+    if check.is_none() && !space.is_watched() {
+        return std::future::pending().await;
+    }
     let (mut was_low, mut unwoken) = (false, Vec::new());
     loop {
-        let check = check.clone();
-        let is_low = parts.machine.call(NodeThread::Read, None, move || check(was_low)).await;
-        let is_low = is_low.unwrap_or(was_low);
+        if space.is_watched() {
+            parts.log.request_sample();
+        }
+        let mut is_low = space.is_low();
+        if let Some(check) = check.clone() {
+            let checked = parts.machine.call(NodeThread::Read, None, move || check(was_low)).await;
+            is_low |= checked.unwrap_or(was_low);
+        }
         parts.scheduler.is_low_on_space.store(is_low, Ordering::Relaxed);
         if is_low && !was_low {
             tracing::warn!(

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::announcements::Announcements;
 use super::connections::Connections;
 use super::digests::DigestComparison;
+use super::forwarded_commands::ForwardedCommands;
 use super::forwarding::Forwarding;
 use super::handover::Handover;
 use super::health_watch::HealthWatch;
@@ -77,6 +78,7 @@ pub(crate) struct Driver {
     spare_memory: SpareMemory,
     pub(super) requests: PendingRequests,
     pub(super) forwarding: Forwarding,
+    pub(super) forwarded: ForwardedCommands,
     digests: DigestComparison,
     pub(super) health: HealthWatch,
     pub(super) handover: Handover,
@@ -137,6 +139,7 @@ impl Driver {
             spare_memory: SpareMemory::new(),
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
+            forwarded: ForwardedCommands::new(true),
             digests: DigestComparison::new(Arc::clone(&shared)),
             health: HealthWatch::default(),
             handover: Handover::default(),

@@ -50,7 +50,9 @@ impl Driver {
                 let forwarded = &mut self.waiting.get_or_insert_default().forwarded;
                 forwarded.extend((forwarded.len() < WAITING_MAX).then_some(message));
             }
-            Some(message) if self.screen_for_health(&message) => {
+            Some(message)
+                if self.screen_for_health(&message) && self.screen_for_space(&message) =>
+            {
                 self.handover.on_message(&message, &self.core);
                 self.forwarding.on_message(&message, &self.core);
                 self.step(Input::Message(message));

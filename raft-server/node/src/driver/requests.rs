@@ -3,6 +3,7 @@
 use raft_core::{Budget, Input, ReadConsistency, RequestId};
 
 use super::cycle::Driver;
+use super::forwarded_commands::ForwardedCommands;
 use super::handover::Next;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
@@ -76,6 +77,9 @@ impl Driver {
 
     fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
         for command in arrivals.admin_commands.drain(..) {
+            if let Input::AcceptForwarded(accepts) = command.input {
+                self.forwarded = ForwardedCommands::new(accepts);
+            }
             if command.input != Input::Campaign || !self.life.is_excluded() {
                 self.step(command.input);
             }
@@ -92,7 +96,7 @@ impl Driver {
     /// All proposals are one input, so that they are persisted and sent together.
     fn step_proposals(&mut self) {
         self.step_forwarded();
-        let queued = self.next_batch.take();
+        let mut queued = self.next_batch.take();
         if queued.is_empty() {
             return;
         }
@@ -111,6 +115,7 @@ impl Driver {
             }
             return;
         }
+        self.refuse_without_space(&mut queued);
         let mut admitted = Vec::with_capacity(queued.len());
         // The core appends a command in the term in which it takes it, or not at all: one that it forwards is in a
         // message of that term, and goes to no other leader.

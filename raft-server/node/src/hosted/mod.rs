@@ -10,7 +10,7 @@ pub use crate::panic_message::panic_message;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
-pub use schedule::{Doorbell, Schedule, StartSchedule, Turn};
+pub use schedule::{Doorbell, Schedule, SpaceLevel, StartSchedule, Turn};
 
 use std::sync::Arc;
 

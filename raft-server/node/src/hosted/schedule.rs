@@ -36,11 +36,32 @@ pub trait Schedule: Send {
     /// Whether the disk of the host has less free space than its reserve.
     fn is_low_on_space(&self) -> bool;
 
+    /// How much space is left on the disk of the host's log.
+    fn space_level(&self) -> SpaceLevel {
+        SpaceLevel::Ample
+    }
+
+    /// Whether a leader accepts this command at [`SpaceLevel::Low`].
+    fn frees_space(&self, _command: &[u8]) -> bool {
+        false
+    }
+
     /// Whether the leader may send its commit index in messages of their own now; by default it may. Otherwise the
     /// followers get it with the next append or heartbeat.
     fn admit_announcement(&mut self) -> bool {
         true
     }
+}
+
+/// How much space is left on the disk of a host's log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SpaceLevel {
+    /// The reserve is free.
+    Ample,
+    /// Leaders accept only commands that free space.
+    Low,
+    /// No member appends a command.
+    Exhausted,
 }
 
 /// Creates the schedule of a driver.
