@@ -227,7 +227,8 @@ impl GroupHostBuilder {
 
     fn into_parts(self, machine: Arc<Machine>, log: &SharedLog, disk: &Disk) -> Parts {
         let Self { identity, settings, limits, disk_options, snapshot_options, .. } = self;
-        let registry = Arc::new(Registry::new(identity, log.groups(), log.tombstones()));
+        let registry =
+            Arc::new(Registry::new(identity, log.groups().chain(log.damaged()), log.tombstones()));
         let wires = Arc::new(Wires::new(identity, &limits));
         wires.list_peers(self.peers);
         let watch = Watch::new(identity.node, silent_ticks_max(&settings));
@@ -273,7 +274,7 @@ fn open(
     disk: DiskOptions,
 ) -> Result<(SharedLog, Disk), HostStartError> {
     let log = SharedLog::open(store, options)?;
-    let groups: BTreeSet<_> = log.groups().collect();
+    let groups: BTreeSet<_> = log.groups().chain(log.damaged()).collect();
     for (group, incarnation) in snapshots.list()?.into_iter().filter(|it| !groups.contains(it)) {
         snapshots.remove(group, incarnation)?;
     }

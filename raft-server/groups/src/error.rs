@@ -88,6 +88,11 @@ pub enum GroupError {
     /// The data of the member gives no backup.
     #[error(transparent)]
     Salvage(#[from] BackupError),
+    /// The member may have lost a vote or an acknowledged entry, so it must not run again.
+    #[error(
+        "the log of group {0} is damaged on this host: destroy this member, join the group again, and replace the member"
+    )]
+    Damaged(GroupId),
 }
 
 /// An error with all its causes.

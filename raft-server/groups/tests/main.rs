@@ -4,6 +4,7 @@
 mod admission;
 mod backups;
 mod cluster;
+mod damage;
 mod elections;
 mod health;
 mod histories;

@@ -2,11 +2,13 @@
 
 use std::io::IoSlice;
 
+use bytes::Bytes;
 use raft_core::ports::StoreError;
 use raft_core::{BrokenMark, Entry, HardState, LogIndex};
 use serde::{Deserialize, Serialize};
 
 use super::segment::Segment;
+use super::substitutes;
 use super::window::{WINDOW_BYTES, Window};
 use crate::change::BaseRecord;
 use crate::frame::{self, CheckedFrame, Frame};
@@ -65,6 +67,8 @@ pub(super) struct FrameRun {
 /// Encodes batches; keeps its buffers.
 #[derive(Debug, Default)]
 pub(super) struct BatchWriter {
+    /// Whether the log is that of a host of many groups.
+    pub(super) writes_substitutes: bool,
     bytes: Vec<u8>,
     runs: Vec<FrameRun>,
 }
@@ -75,7 +79,7 @@ impl BatchWriter {
         mark: Mark,
         sequence: u64,
         head: &Head,
-        entries: impl Iterator<Item = &'a Entry>,
+        entries: impl Iterator<Item = &'a Entry> + Clone,
     ) -> Result<EncodedBatch<'a>, StoreError> {
         self.runs.clear();
         let mut bytes = std::mem::take(&mut self.bytes);
@@ -83,6 +87,9 @@ impl BatchWriter {
         bytes.resize(HEADER_BYTES, 0);
         self.bytes = postcard::to_extend(head, bytes)
             .expect("a head always serializes into a growing buffer");
+        if self.writes_substitutes {
+            substitutes::push_table(&mut self.bytes, HEADER_BYTES, sequence, entries.clone());
+        }
         let head_bytes = self.bytes.len() - HEADER_BYTES;
         let (mut commands, mut commands_bytes) = (Vec::new(), 0);
         for entry in entries {
@@ -117,7 +124,7 @@ impl BatchWriter {
     /// Frees the memory that a large batch has needed.
     pub(super) fn release_large_buffer(&mut self) {
         if self.bytes.capacity() > BUFFER_BYTES_MAX {
-            *self = Self::default();
+            (self.bytes, self.runs) = Default::default();
         }
     }
 }
@@ -159,7 +166,7 @@ fn parts<'a>(
     commands.iter().flat_map(up_to).chain([end])
 }
 
-/// A batch in a segment, with a verified checksum. It may be too large for memory.
+/// A batch in a segment, with a verified head. It may be too large for memory.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) sequence: u64,
@@ -168,6 +175,9 @@ pub(super) struct Batch {
     unpadded_bytes: usize,
     frames_from: usize,
 }
+
+/// A frame of a damaged batch, with its substitute if the frame does not verify.
+pub(super) type SalvagedFrame = (FrameRun, Option<Bytes>);
 
 impl Batch {
     /// The batch at this byte of a segment; `None` if there is no intact one with at least this sequence number.
@@ -178,9 +188,7 @@ impl Batch {
         sequence_min: u64,
     ) -> Result<Option<Self>, StoreError> {
         let stated = Self::stated(mark, window.read(at, HEADER_BYTES)?, at).filter(|(batch, _)| {
-            (sequence_min..=SEQUENCE_MAX).contains(&batch.sequence)
-                && batch.frames_from <= batch.unpadded_bytes
-                && at + batch.unpadded_bytes as u64 <= window.file_bytes()
+            (sequence_min..=SEQUENCE_MAX).contains(&batch.sequence) && batch.fits(window)
         });
         let Some((batch, stated_crc)) = stated else { return Ok(None) };
         let mut crc = 0;
@@ -190,6 +198,41 @@ impl Batch {
             crc = crc32c::crc32c_append(crc, &part[CHECKED_FROM.saturating_sub(from)..]);
         }
         Ok((crc == stated_crc).then_some(batch))
+    }
+
+    /// The batch with this sequence number at this byte, if only frames of it are damaged and it has substitutes for them.
+    pub(super) fn salvage(
+        mark: Mark,
+        window: &mut Window<'_>,
+        at: u64,
+        sequence: u64,
+    ) -> Result<Option<(Self, Vec<SalvagedFrame>)>, StoreError> {
+        let stated = Self::stated(mark, window.read(at, HEADER_BYTES)?, at);
+        let Some((batch, _)) = stated.filter(|(it, _)| it.sequence == sequence && it.fits(window))
+        else {
+            return Ok(None);
+        };
+        let head = window.read(at, batch.frames_from)?[HEADER_BYTES..].to_vec();
+        let head = substitutes::verified(sequence, &head).map(postcard::take_from_bytes);
+        let Some(Ok((Head::Change { mut first, .. }, table))) = head else { return Ok(None) };
+        let (mut frames, mut from) = (Vec::new(), batch.frames_from);
+        for (bytes, substitute) in substitutes::rows(table) {
+            if bytes > batch.unpadded_bytes - from {
+                return Ok(None);
+            }
+            let frame = Frame::split_off(first, window.read(at + from as u64, bytes)?);
+            let is_intact = frame.is_some_and(|it| it.len_bytes() == bytes && it.check().is_ok());
+            let substitute = (!is_intact).then(|| Bytes::copy_from_slice(substitute));
+            frames.push((FrameRun { first, from, to: from + bytes }, substitute));
+            (first, from) = (first.next(), from + bytes);
+        }
+        let is_explained = frames.iter().any(|(_, substitute)| substitute.is_some());
+        Ok((is_explained && from == batch.unpadded_bytes).then_some((batch, frames)))
+    }
+
+    const fn fits(&self, window: &Window<'_>) -> bool {
+        self.frames_from <= self.unpadded_bytes
+            && self.at + self.unpadded_bytes as u64 <= window.file_bytes()
     }
 
     /// The batch and the checksum that a header states.

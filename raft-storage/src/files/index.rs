@@ -1,9 +1,9 @@
 //! Where the durable entries of a log are.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use raft_core::LogIndex;
+use raft_core::{Entry, LogIndex};
 
 use super::batch::FrameRun;
 use super::segment::Segment;
@@ -17,6 +17,8 @@ pub(super) struct Index {
     /// Ascending. The entries of a run end where the next one begins: its last frames may have been
     /// truncated.
     runs: VecDeque<Run>,
+    /// The entries that replace damaged frames. Each of those frames is a run of its own.
+    pub(super) substitutes: BTreeMap<LogIndex, Entry>,
 }
 
 /// Frames that are read together.
@@ -29,12 +31,13 @@ pub(super) struct Run {
     pub(super) to: u64,
     /// Whether its last frames were truncated.
     is_cut: bool,
+    pub(super) is_damaged: bool,
 }
 
 impl Index {
     /// The index of a log from `base` to `last`, before the places of its entries are known.
     pub(super) const fn without_places(base: LogIndex, last: LogIndex) -> Self {
-        Self { base, end: last.next(), runs: VecDeque::new() }
+        Self { base, end: last.next(), runs: VecDeque::new(), substitutes: BTreeMap::new() }
     }
 
     pub(super) const fn base(&self) -> LogIndex {
@@ -73,11 +76,18 @@ impl Index {
             from: batch_at + run.from as u64,
             to: batch_at + run.to as u64,
             is_cut: false,
+            is_damaged: false,
         };
         if !frames.is_empty() {
             self.runs.extend(frames.iter().map(place));
             self.end = last.next();
         }
+    }
+
+    /// Replaces the last run, which is one damaged frame.
+    pub(super) fn replace_last(&mut self, substitute: Entry) {
+        self.runs.back_mut().expect("the caller has appended the frame").is_damaged = true;
+        self.substitutes.insert(substitute.index(), substitute);
     }
 
     /// Removes every entry up to the new base.

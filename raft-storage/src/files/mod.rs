@@ -34,6 +34,9 @@
 //! each is synced before the next one is written. Everything else is damage, and the recovery fails, unless the
 //! log has no entry in the damaged segment. Without RocksDB's table files
 //! and summary, the recovery reads all of the log.
+//!
+//! In the log of a [host of many groups](crate::shared_log), a damaged frame behind an intact head is replaced by a
+//! record that names its group.
 
 mod batch;
 #[cfg(any(test, fuzzing))]
@@ -46,6 +49,7 @@ mod read;
 mod recover;
 mod segment;
 mod shared;
+mod substitutes;
 mod window;
 
 use std::sync::Arc;

@@ -17,6 +17,7 @@ use super::segment::Segment;
 use super::shared::Shared;
 use crate::data_directory::{IdentityFile, IdentityRecord, Stage};
 use crate::error::OpenError;
+use crate::host_group::HOST_GROUP;
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
 use crate::recovery::not_recovered;
@@ -72,6 +73,7 @@ impl FileLogStore {
             directory: directory.to_owned(),
             last_sync: LastSync::open(directory, stage != Some(Stage::Ready))?,
             mark,
+            is_of_host: identity.group == HOST_GROUP,
             removals,
             _lock: lock,
         };

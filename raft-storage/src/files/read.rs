@@ -33,6 +33,16 @@ impl LogReader for FileLogReader {
         let mut entries = Vec::new();
         let mut weight_bytes = 0_u64;
         for (run, end) in runs {
+            if run.is_damaged {
+                let substitute = self.shared.index().substitutes.get(&run.first).cloned();
+                let Some(entry) = substitute.filter(|entry| entry.index() >= from) else { break };
+                weight_bytes = weight_bytes.saturating_add(entry.weight_bytes());
+                entries.push(entry);
+                if weight_bytes >= bytes_max {
+                    break;
+                }
+                continue;
+            }
             let bytes = run.segment.read(run.from, run.to)?;
             let mut rest = &bytes[..];
             let mut next = run.first;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use raft_core::ports::StoreError;
-use raft_core::{LogIndex, Recovered, TermRuns};
+use raft_core::{Entry, LogId, LogIndex, Recovered, TermRuns};
 
-use super::batch::{Batch, Head, Mark, holds_batch_after};
+use super::batch::{Batch, Head, SalvagedFrame, holds_batch_after};
 use super::index::Index;
 use super::log::Log;
 use super::options::FileLogOptions;
@@ -15,6 +15,7 @@ use super::window::{WINDOW_BYTES, Window};
 use crate::change::{BaseRecord, update_memberships};
 use crate::outline::LogOutline;
 use crate::recovery::{self, contradiction, gap};
+use crate::shared_log::TERM;
 
 /// Reads all batches, and returns the log and its contents.
 pub(super) fn recover(
@@ -22,6 +23,7 @@ pub(super) fn recover(
     options: FileLogOptions,
 ) -> Result<(Log, Recovered), StoreError> {
     let mut log = Log { options, ..Log::default() };
+    log.writer.writes_substitutes = shared.is_of_host;
     let mut started = Vec::new();
     for segment in Segment::open_all(&shared.segments())? {
         log.next_number = log.next_number.max(segment.number() + 1);
@@ -41,7 +43,7 @@ pub(super) fn recover(
             damage = Some(lost_segment(earlier.sequence));
         }
         let mut next = replay.take().unwrap_or_else(|| Replay::beginning_at(sequence));
-        match next.read(shared.mark, &segment) {
+        match next.read(shared, &segment) {
             Ok(()) => replay = Some(next),
             Err(error @ StoreError::Io { .. }) => return Err(error),
             Err(error) => damage = Some(error),
@@ -113,12 +115,10 @@ impl Replay {
     }
 
     /// Reads the batches of the next segment.
-    fn read(&mut self, mark: Mark, segment: &Arc<Segment>) -> Result<(), StoreError> {
+    fn read(&mut self, shared: &Shared, segment: &Arc<Segment>) -> Result<(), StoreError> {
         let window = &mut Window::new(segment)?;
         (self.offset, self.is_ended) = (0, false);
-        while let Some(batch) = Batch::read(mark, window, self.offset, self.sequence)?
-            && batch.sequence == self.sequence
-        {
+        while let Some((batch, salvaged)) = self.next_batch(shared, window)? {
             match batch.head(window)? {
                 Head::Beginning { summary, hard_state, broken } => {
                     let falls = || contradiction("the terms of its summary fall".to_owned());
@@ -140,7 +140,11 @@ impl Replay {
                     let kept = self.recovered.broken.take().filter(|_| !is_fixed);
                     self.recovered.broken = broken.or(kept);
                     self.remove_entries(base.as_ref(), truncate_from);
-                    self.add_entries(segment, window, &batch, first)?;
+                    if salvaged.is_empty() {
+                        self.add_entries(segment, window, &batch, first)?;
+                    } else {
+                        self.add_salvaged(segment, salvaged)?;
+                    }
                     if let Some(record) = base {
                         self.index.set_base(record.base.index);
                     }
@@ -154,13 +158,52 @@ impl Replay {
             self.last_batch_at = self.offset;
             self.offset += batch.len_bytes() as u64;
         }
-        if holds_batch_after(mark, self.sequence, window, self.offset)? {
+        if holds_batch_after(shared.mark, self.sequence, window, self.offset)? {
             let detail = format!(
                 "batch {} in {} does not verify, and later ones follow it",
                 self.sequence,
                 segment.path().display()
             );
             return Err(contradiction(detail));
+        }
+        Ok(())
+    }
+
+    /// The next batch, with its frames if it is damaged.
+    fn next_batch(
+        &self,
+        shared: &Shared,
+        window: &mut Window<'_>,
+    ) -> Result<Option<(Batch, Vec<SalvagedFrame>)>, StoreError> {
+        let (mark, at, sequence) = (shared.mark, self.offset, self.sequence);
+        if let Some(batch) = Batch::read(mark, window, at, sequence)? {
+            return Ok((batch.sequence == sequence).then_some((batch, Vec::new())));
+        }
+        if !shared.is_of_host {
+            return Ok(None);
+        }
+        let Some(salvaged) = Batch::salvage(mark, window, at, sequence)? else { return Ok(None) };
+        // A write that a crash has interrupted was never acknowledged, and costs no group its log.
+        let was_synced = shared.last_sync.check(sequence.saturating_sub(1)).is_err()
+            || holds_batch_after(mark, sequence, window, at)?;
+        Ok(was_synced.then_some(salvaged))
+    }
+
+    fn add_salvaged(
+        &mut self,
+        segment: &Arc<Segment>,
+        frames: Vec<SalvagedFrame>,
+    ) -> Result<(), StoreError> {
+        let (path, batch) = (segment.path().display(), self.sequence);
+        tracing::warn!(%path, batch, "records of the shared log are damaged: check the disk");
+        for (run, substitute) in frames {
+            let id = LogId::new(TERM, run.first);
+            let pushed = self.recovered.terms.push(id);
+            pushed.map_err(|id| contradiction(format!("entry {id} does not continue the log")))?;
+            self.index.append(segment, self.offset, &[run], id.index);
+            if let Some(substitute) = substitute {
+                self.index.replace_last(Entry::command(id, substitute));
+            }
         }
         Ok(())
     }

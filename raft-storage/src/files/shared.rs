@@ -22,6 +22,8 @@ pub(super) struct Shared {
     pub(super) last_sync: LastSync,
     /// What each batch begins with.
     pub(super) mark: Mark,
+    /// Whether the log is that of a host of many groups.
+    pub(super) is_of_host: bool,
     pub(super) removals: Removals,
     pub(super) _lock: DirectoryLock,
 }

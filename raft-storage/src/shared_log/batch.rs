@@ -8,7 +8,7 @@ use super::places::{SharedPlaces, Update};
 use super::record::{self, Head, RecordPlace};
 
 /// The term of all records, and of the hard state of their store.
-pub(super) const TERM: Term = Term(1);
+pub(crate) const TERM: Term = Term(1);
 /// The buffer keeps at most this much memory between batches.
 const BUFFER_BYTES_MAX: usize = 4 << 20;
 

@@ -169,7 +169,8 @@ impl Cleaner {
 fn is_needed(record: &Record, contents: &Contents) -> bool {
     let (Some(id), index) = (record.head.group(), record.place.index) else { return false };
     let Some(group) = contents.groups.get(&id) else {
-        return contents.tombstones.get(&id).is_some_and(|it| it.record.index == index);
+        let left = contents.tombstones.get(&id).or_else(|| contents.damaged.get(&id));
+        return left.is_some_and(|it| it.record.index == index);
     };
     let Some((first, last)) = record.entries.first().zip(record.entries.last()) else {
         return index == group.state_record.index;
@@ -192,6 +193,9 @@ fn keep_live(
             && tombstone.record.index == index
         {
             contents.stage_tombstone(id, tombstone.incarnation);
+        }
+        if let Some(mark) = contents.damaged.get(&id).filter(|mark| mark.record.index == index) {
+            contents.stage_damage(id, mark.incarnation);
         }
         return Ok(());
     };

@@ -17,18 +17,19 @@ use crate::host_group::HOST_GROUP;
 pub(super) struct Contents {
     /// Their order must not reach the disk or a caller: simulations are deterministic.
     pub(super) groups: FxHashMap<GroupId, Group>,
-    /// No group is in both.
     pub(super) tombstones: BTreeMap<GroupId, Tombstone>,
+    /// The groups that have lost a record. No group is in two of these maps.
+    pub(super) damaged: BTreeMap<GroupId, Tombstone>,
     /// The bytes of the tombstones, and of the last `State` record and the places of each group.
     pub(super) live_bytes: u64,
     pub(super) batch: Batch,
 }
 
-/// What is left of a destroyed group.
+/// What is left of a destroyed or damaged group.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tombstone {
     pub(super) incarnation: Incarnation,
-    /// Its last `Destroyed` record.
+    /// Its last `Destroyed` or `Lost` record.
     pub(super) record: RecordPlace,
 }
 
@@ -45,6 +46,9 @@ impl Contents {
         }
         if self.groups.contains_key(&id) {
             return refuse("it exists");
+        }
+        if self.damaged.contains_key(&id) {
+            return refuse("its log is damaged: destroy it first");
         }
         if let Some(&Tombstone { incarnation: destroyed, record }) = self.tombstones.get(&id) {
             if incarnation <= destroyed {
@@ -80,6 +84,11 @@ impl Contents {
     }
 
     pub(super) fn destroy(&mut self, id: GroupId) -> Result<(), StoreError> {
+        if let Some(Tombstone { incarnation, record }) = self.damaged.remove(&id) {
+            self.live_bytes -= record.bytes;
+            self.stage_tombstone(id, incarnation);
+            return Ok(());
+        }
         let group = self.groups.remove(&id).ok_or_else(|| missing(id))?;
         self.live_bytes -= group.state_record.bytes;
         self.batch.update(&group.places, Update::Clear);
@@ -106,6 +115,16 @@ impl Contents {
         let record = self.batch.push(&Head::Destroyed { group: id, incarnation }, &[]);
         let replaced = self.tombstones.insert(id, Tombstone { incarnation, record });
         self.live_bytes -= replaced.map_or(0, |tombstone| tombstone.record.bytes);
+        self.live_bytes += record.bytes;
+    }
+
+    /// Stages the mark of a damaged group, or a copy of it. Without the mark the group would be forgotten once its records are
+    /// cleaned, and could be created again with the incarnation that has voted.
+    pub(super) fn stage_damage(&mut self, id: GroupId, incarnation: Incarnation) {
+        let record =
+            self.batch.push(&Head::Lost { group: id, incarnation: Some(incarnation) }, &[]);
+        let replaced = self.damaged.insert(id, Tombstone { incarnation, record });
+        self.live_bytes -= replaced.map_or(0, |mark| mark.record.bytes);
         self.live_bytes += record.bytes;
     }
 

@@ -47,7 +47,8 @@ impl SharedLog {
     /// Recovers a store, which is empty or that of a shared log, and reads all of its records.
     ///
     /// # Errors
-    /// When the store fails, is damaged, or is the log of a single node.
+    /// When the store fails, has damage that it cannot attribute to [single groups](Self::damaged), or is the log of a
+    /// single node.
     pub fn open(
         mut store: Box<dyn LogStore>,
         options: SharedLogOptions,
@@ -70,6 +71,12 @@ impl SharedLog {
     /// The groups that were destroyed and not created again, ascending. Includes staged changes.
     pub fn tombstones(&self) -> impl Iterator<Item = (GroupId, Incarnation)> {
         self.contents.tombstones.iter().map(|(&id, tombstone)| (id, tombstone.incarnation))
+    }
+
+    /// The groups that have lost a record which they need, ascending. They may have lost a vote or an acknowledged entry,
+    /// so they are not among the [`groups`](Self::groups), and can only be [destroyed](Self::destroy).
+    pub fn damaged(&self) -> impl Iterator<Item = (GroupId, Incarnation)> {
+        self.contents.damaged.iter().map(|(&id, mark)| (id, mark.incarnation))
     }
 
     /// The contents of the log of a group, with staged changes; `None` if it does not exist. Needs no I/O.

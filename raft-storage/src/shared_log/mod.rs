@@ -43,5 +43,7 @@ mod recover;
 pub use log::{SharedLog, SharedLogUsage};
 pub use options::SharedLogOptions;
 pub use record::change_in;
+#[cfg(unix)]
+pub(crate) use {batch::TERM, record::push_substitute};
 
 pub use crate::host_group::HOST_GROUP;

@@ -88,7 +88,12 @@ impl LogReader for GroupReader {
             }
             let neighbours_bytes = NEIGHBOUR_BYTES * end.record.distance_from(first.record);
             let bytes = runs.iter().map(|run| run.bytes).sum::<u64>() + neighbours_bytes;
-            let records = pool.take().read(first.record, end.record, bytes)?;
+            let read = |last| pool.take().read(first.record, last, bytes);
+            let records = match read(end.record) {
+                // The damage may be in a record of another group, between those of this group.
+                Err(StoreError::Corrupt { .. }) if runs.len() > 1 => read(first.record)?,
+                records => records?,
+            };
             absent = records.is_empty().then_some(first.record);
             self.collect(&runs, &records, &mut found)?;
         }

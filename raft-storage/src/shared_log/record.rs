@@ -55,6 +55,8 @@ pub(super) enum Head<'a> {
     Destroyed { group: GroupId, incarnation: Incarnation },
     /// No change. It causes a write, with which a store frees compacted files.
     Filler,
+    /// A record of this group is lost, and so is all that the records before this one state of the group.
+    Lost { group: GroupId, incarnation: Option<Incarnation> },
 }
 
 /// Everything of a group but its entries.
@@ -64,6 +66,18 @@ pub(super) struct State {
     pub(super) hard_state: HardState,
     pub(super) summary: LogSummary,
     pub(super) broken: Option<BrokenMark>,
+}
+
+/// The first fields of each variant of [`Head`], in the same order.
+#[derive(Debug, Deserialize)]
+enum HeadPrefix {
+    State(GroupId, Incarnation),
+    Change(GroupId),
+    Compacted(GroupId),
+    Copied(GroupId),
+    Destroyed(GroupId, Incarnation),
+    Filler,
+    Lost(GroupId, Option<Incarnation>),
 }
 
 /// A persist without its id and its entries.
@@ -96,6 +110,24 @@ pub fn change_in(record: &Entry) -> Option<(GroupId, Persist)> {
     let Record { head, entries, .. } = Record::decode(record).ok()?;
     let Head::Change { group, change, .. } = head else { return None };
     Some((group, change.into_persist(entries)))
+}
+
+/// Appends the short record that replaces this record if it is damaged. `None` if these bytes are no record.
+#[cfg_attr(not(unix), expect(dead_code, reason = "only the log in files has substitutes"))]
+pub(crate) fn push_substitute(bytes: &mut Vec<u8>, record: &[u8]) -> Option<()> {
+    let head = match postcard::from_bytes(record.strip_prefix(&[FORMAT])?).ok()? {
+        HeadPrefix::State(group, incarnation) => {
+            Head::Lost { group, incarnation: Some(incarnation) }
+        }
+        HeadPrefix::Change(group) | HeadPrefix::Compacted(group) | HeadPrefix::Copied(group) => {
+            Head::Lost { group, incarnation: None }
+        }
+        HeadPrefix::Destroyed(group, incarnation) => Head::Destroyed { group, incarnation },
+        HeadPrefix::Filler => Head::Filler,
+        HeadPrefix::Lost(group, incarnation) => Head::Lost { group, incarnation },
+    };
+    encode(bytes, &head, &[]);
+    Some(())
 }
 
 impl Record {
@@ -150,6 +182,7 @@ impl<'a> Head<'a> {
             | Self::Change { group, .. }
             | Self::Compacted { group, .. }
             | Self::Copied { group, .. }
+            | Self::Lost { group, .. }
             | Self::Destroyed { group, .. } => Some(*group),
             Self::Filler => None,
         }
@@ -160,9 +193,11 @@ impl<'a> Head<'a> {
         match self {
             Self::Change { first, .. } => *first,
             Self::Copied { first, .. } => Some(*first),
-            Self::State { .. } | Self::Compacted { .. } | Self::Destroyed { .. } | Self::Filler => {
-                None
-            }
+            Self::State { .. }
+            | Self::Compacted { .. }
+            | Self::Destroyed { .. }
+            | Self::Lost { .. }
+            | Self::Filler => None,
         }
     }
 }

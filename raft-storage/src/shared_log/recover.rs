@@ -1,12 +1,13 @@
 //! Finding the groups in the records of a store.
 //!
 //! The first records of a group may be compacted. Those before its first remaining `State` record only
-//! contribute the places of entries.
+//! contribute the places of entries. A `Lost` record has the same effect as a compaction of all earlier records of its group:
+//! the group is intact only if the later records have its state and all its entries.
 
 use std::collections::BTreeMap;
 
 use raft_core::ports::{LogReader, StoreError};
-use raft_core::{GroupId, LogIndex, Recovered};
+use raft_core::{GroupId, Incarnation, LogIndex, Recovered};
 use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, TERM};
@@ -29,6 +30,8 @@ struct Scan {
     /// The groups of which no `State` record is found yet.
     stateless: BTreeMap<GroupId, SharedPlaces>,
     tombstones: BTreeMap<GroupId, Tombstone>,
+    /// The groups with a lost record since their last tombstone, with the latest incarnation that is known up to there.
+    lost: BTreeMap<GroupId, Option<Incarnation>>,
 }
 
 /// Reads all records of a store with these contents. Also returns their size.
@@ -96,9 +99,17 @@ impl Scan {
             Head::Destroyed { group: id, incarnation } => {
                 self.groups.remove(&id);
                 self.stateless.remove(&id);
+                self.lost.remove(&id);
                 self.tombstones.insert(id, Tombstone { incarnation, record: place });
             }
             Head::Filler => {}
+            Head::Lost { group: id, incarnation } => {
+                let known = self.groups.remove(&id).map(|group| group.incarnation);
+                self.stateless.remove(&id);
+                self.tombstones.remove(&id);
+                let latest = self.lost.entry(id).or_default();
+                *latest = incarnation.max(known).max(*latest);
+            }
         }
         Ok(())
     }
@@ -130,11 +141,26 @@ impl Scan {
         updates.into_iter().for_each(|update| places.apply(update));
     }
 
-    /// Checks that every group is complete. `last` is the last record.
-    fn finish(self, last: LogIndex) -> Result<Contents, StoreError> {
-        let Self { groups, stateless, tombstones } = self;
+    /// Removes the groups that need a lost record, and returns them.
+    fn take_damaged(&mut self) -> Result<Vec<(GroupId, Incarnation)>, StoreError> {
+        let mut damaged = Vec::new();
+        for (&id, &incarnation) in &self.lost {
+            if self.groups.get(&id).is_some_and(|group| check_group(id, group).is_ok()) {
+                continue;
+            }
+            self.stateless.remove(&id);
+            let latest = self.groups.remove(&id).map(|group| group.incarnation).max(incarnation);
+            damaged.push((id, latest.ok_or_else(|| without_state(id))?));
+        }
+        Ok(damaged)
+    }
+
+    /// Checks that every group is complete or known to be damaged. `last` is the last record.
+    fn finish(mut self, last: LogIndex) -> Result<Contents, StoreError> {
+        let damaged = self.take_damaged()?;
+        let Self { groups, stateless, tombstones, lost: _ } = self;
         if let Some(&id) = stateless.keys().next() {
-            return Err(incomplete(id, &format!("no record has its state; {DAMAGE_ADVICE}")));
+            return Err(without_state(id));
         }
         let mut live_bytes = tombstones.values().map(|tombstone| tombstone.record.bytes).sum();
         let mut ascending: Vec<_> = groups.iter().collect();
@@ -143,7 +169,14 @@ impl Scan {
             check_group(id, group)?;
             live_bytes += group.state_record.bytes + group.places.lock().bytes();
         }
-        Ok(Contents { groups, tombstones, live_bytes, batch: Batch::after(last) })
+        let batch = Batch::after(last);
+        let mut contents =
+            Contents { groups, tombstones, damaged: BTreeMap::new(), live_bytes, batch };
+        for (group, incarnation) in damaged {
+            tracing::error!(%group, "the log of a group is damaged: destroy this member, and join the group again");
+            contents.stage_damage(group, incarnation);
+        }
+        Ok(contents)
     }
 }
 
@@ -160,6 +193,10 @@ fn check_group(id: GroupId, group: &Group) -> Result<(), StoreError> {
     let detail =
         format!("the records do not have its entries after {base} up to {last}; {DAMAGE_ADVICE}");
     Err(incomplete(id, &detail))
+}
+
+fn without_state(id: GroupId) -> StoreError {
+    incomplete(id, &format!("no record has its state; {DAMAGE_ADVICE}"))
 }
 
 fn incomplete(id: GroupId, detail: &str) -> StoreError {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod cleaning;
+mod damage;
 mod disk;
 mod format;
 mod little_space;

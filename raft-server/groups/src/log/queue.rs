@@ -12,6 +12,7 @@ use raft_storage::shared_log::SharedLogUsage;
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::space::Space;
+use crate::error::GroupError;
 use crate::unpoisoned::lock;
 
 /// Gets the outcome of a request once everything before it is durable.
@@ -24,7 +25,7 @@ pub(super) enum Request {
     /// With the incarnation and the first change of a group that is new.
     Open(Option<(Incarnation, Option<Persist>)>, LogReports, Reply<Box<dyn LogReader>>),
     Close(Reply<()>),
-    Recovered(Reply<Option<Recovered>>),
+    Recovered(Reply<Result<Option<Recovered>, GroupError>>),
     Reader(Reply<Box<dyn LogReader>>),
     MarkFixed(Reply<Option<BrokenMark>>),
     Destroy(Reply<()>),
@@ -80,11 +81,8 @@ impl LogQueue {
     }
 
     /// The contents of the log of a group, if it exists.
-    pub(crate) async fn recovered(
-        &self,
-        group: GroupId,
-    ) -> Result<Option<Recovered>, Arc<StoreError>> {
-        self.request(group, Request::Recovered).await
+    pub(crate) async fn recovered(&self, group: GroupId) -> Result<Option<Recovered>, GroupError> {
+        self.request(group, Request::Recovered).await?
     }
 
     pub(crate) async fn reader(

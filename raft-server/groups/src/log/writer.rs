@@ -5,13 +5,14 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use raft_core::ports::StoreError;
-use raft_core::{GroupId, Incarnation, Persist, PersistId};
+use raft_core::{GroupId, Incarnation, Persist, PersistId, Recovered};
 use raft_server_node::hosted::{LogReports, LogTask};
 use raft_storage::shared_log::SharedLog;
 use rustc_hash::FxHashMap;
 
 use super::disk::Disk;
 use super::queue::{LogQueue, Reply, Request};
+use crate::error::GroupError;
 use crate::threads::{Machine, catch_panic};
 
 /// The name by which log filters select this file.
@@ -138,7 +139,7 @@ impl Writer {
                 self.open.remove(&group);
                 self.reply(reply, |_| Ok(()));
             }
-            Request::Recovered(reply) => self.reply(reply, move |log| Ok(log.recovered(group))),
+            Request::Recovered(reply) => self.reply(reply, move |log| Ok(recovered(log, group))),
             Request::Reader(reply) => self.reply(reply, move |log| Ok(log.reader(group))),
             Request::MarkFixed(reply) => {
                 let mark = self.log.mark_fixed(group);
@@ -193,5 +194,14 @@ impl Writer {
         // The groups come first. The host shuts them down when it learns of the failure, and that would be their reason.
         self.open.values().for_each(|open| open.reports.fail(Arc::clone(&error)));
         queue.failure.send_replace(Some(error));
+    }
+}
+
+fn recovered(log: &SharedLog, group: GroupId) -> Result<Option<Recovered>, GroupError> {
+    match log.recovered(group) {
+        None if log.damaged().any(|(damaged, _)| damaged == group) => {
+            Err(GroupError::Damaged(group))
+        }
+        recovered => Ok(recovered),
     }
 }
