@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_core::ports::{Inbox, LogStore, PeerAddress, Transport};
 use raft_core::{Config, GroupId, Identity, Prng, Settings};
+use raft_server_node::hosted::SnapshotPermits;
 use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
 use raft_storage::SnapshotStores;
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
@@ -243,12 +244,19 @@ impl GroupHostBuilder {
         );
         scheduler.space = Arc::clone(&disk.space);
         scheduler.budget.set_groups(registry.len());
+        let permits = Arc::new(SnapshotPermits::new(
+            limits.snapshots_capturing_max,
+            limits.snapshots_receiving_max,
+        ));
         Parts {
             identity,
             settings,
             limits,
             seeds: Mutex::new(Prng::new(self.seed)),
-            snapshot_options: Box::new(move |options| snapshot_options(disk_options(options))),
+            snapshot_permits: Arc::clone(&permits),
+            snapshot_options: Box::new(move |options| {
+                snapshot_options(disk_options(options)).hosted(Arc::clone(&permits))
+            }),
             history_options: self.history_options,
             machine,
             log: Arc::new(LogQueue::new(Arc::clone(&disk.space))),

@@ -24,6 +24,10 @@ pub struct HostLimits {
     pub link_bytes_max: u64,
     /// Snapshots that are sent at a time, each to another host. Default: 4.
     pub snapshots_sending_max: usize,
+    /// States that are captured and written to snapshots at a time. Further groups wait in order. Default: 4.
+    pub snapshots_capturing_max: usize,
+    /// Snapshots that are received at a time. Further offers are refused, and their leaders retry. Default: 4.
+    pub snapshots_receiving_max: usize,
     /// Threads that call state machines. Default: the number of cores.
     pub apply_threads: usize,
     /// Each thread that is held in a long call is replaced, until there are so many. Default: 256.
@@ -49,6 +53,8 @@ impl Default for HostLimits {
             elections_max: 512,
             link_bytes_max: 32 * MIB,
             snapshots_sending_max: 4,
+            snapshots_capturing_max: 4,
+            snapshots_receiving_max: 4,
             apply_threads: thread::available_parallelism().map_or(2, NonZero::get),
             apply_threads_max: 256,
             queues,
@@ -67,6 +73,8 @@ impl HostLimits {
             ("elections_max", self.elections_max == 0),
             ("link_bytes_max", self.link_bytes_max == 0),
             ("snapshots_sending_max", self.snapshots_sending_max == 0),
+            ("snapshots_capturing_max", self.snapshots_capturing_max == 0),
+            ("snapshots_receiving_max", self.snapshots_receiving_max == 0),
             ("apply_threads", self.apply_threads == 0),
             ("apply_threads_max", self.apply_threads_max == 0),
         ];

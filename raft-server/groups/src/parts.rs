@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Prng, Settings};
+use raft_server_node::hosted::SnapshotPermits;
 use raft_server_node::{HistoryId, NodeBuilder, NodeThread, SnapshotOptions, StopReason};
 use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
@@ -36,6 +37,7 @@ pub(crate) struct Parts {
     pub(crate) limits: HostLimits,
     /// Each start of a group gets its own.
     pub(crate) seeds: Mutex<Prng>,
+    pub(crate) snapshot_permits: Arc<SnapshotPermits>,
     pub(crate) snapshot_options: AdjustSnapshots,
     pub(crate) history_options: Vec<AdjustHistory>,
     pub(crate) machine: Arc<Machine>,

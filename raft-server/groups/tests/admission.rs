@@ -3,13 +3,13 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use raft_core::ports::{
-    Inbox, PeerAddress, PeerRefusal, SnapshotOffer, SnapshotResponse, Transport,
+    Inbox, PeerAddress, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse, Transport,
 };
 use raft_core::{
     AppendEntries, Body, ClusterId, GroupId, Incarnation, InstallSnapshot, LogId, LogIndex,
     LogSlice, MemberInfo, Message, NodeId, Round, Rpc, Term,
 };
-use raft_server_groups::{GroupHost, Start};
+use raft_server_groups::{GroupHost, HostLimits, Start};
 use raft_transport_mem::Hub;
 
 use crate::cluster::{CLUSTER, builder, member, three_hosts, until, voters};
@@ -42,7 +42,9 @@ async fn host_on_a_wire() -> (GroupHost, Arc<Wire>) {
             transport.inbox.get_or_init(|| inbox);
             Ok(transport)
         });
-    let host = builder.start().await.unwrap();
+    let mut limits = HostLimits::default();
+    limits.snapshots_receiving_max = 1;
+    let host = builder.limits(limits).start().await.unwrap();
     for (group, peer) in [(0, 2), (1, 3)] {
         let mut founders = voters([1, peer]);
         let peer_address = format!("host {peer}");
@@ -166,4 +168,21 @@ async fn founders_that_differ_refuse_each_other() {
     until("it is explained", || hosts[0].explain().to_string().contains("with other founders"))
         .await;
     assert_eq!(member(&hosts[0], 0).leadership().term, Term(0));
+}
+
+#[tokio::test]
+async fn offer_beyond_the_limit_is_refused_until_another_reception_ends() {
+    let (_host, wire) = host_on_a_wire().await;
+    let offer = |group, from| {
+        let (last, membership) = (LogId::new(Term(9), LogIndex(50)), voters([1, from]));
+        let install =
+            InstallSnapshot { last, membership_index: LogIndex(1), membership, round: Round(1) };
+        let message = message(group, from, Body::InstallSnapshot(install));
+        let offer = SnapshotOffer { message, last, size_bytes: 10, checksum: 0 };
+        wire.inbox.get().unwrap().snapshot_offered(NodeId(from), &offer)
+    };
+    let first = offer(0, 2);
+    assert!(matches!(offer(1, 3), SnapshotResponse::Refuse(SnapshotRefusal::Busy)));
+    drop(first);
+    assert!(matches!(offer(1, 3), SnapshotResponse::Receive { .. }));
 }

@@ -42,7 +42,7 @@ impl Gate {
     }
 
     /// Returns false if the call is to fail.
-    fn pass(&self) -> bool {
+    pub(crate) fn pass(&self) -> bool {
         let mut state = self.0.0.lock().unwrap();
         state.waiting += 1;
         state = self.0.1.wait_while(state, |state| state.is_closed).unwrap();

@@ -12,4 +12,5 @@ mod life;
 mod machine;
 mod sharing;
 mod sleep_schedules;
+mod snapshots;
 mod space;

@@ -27,6 +27,8 @@ const BACKLOG_MAX: usize = 128;
 const UNLED_WOKEN_MIN: usize = 4;
 /// The groups that hand over their leadership at a time, when the host shuts down.
 const HANDOVERS_MAX: usize = 128;
+/// After so many election timeouts in which no capture could begin, the oldest one counts as stalled.
+const CAPTURE_TIMEOUTS: u32 = 10;
 /// How long the end waits for the transport.
 const END_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -144,6 +146,8 @@ impl Supervisor {
         parts.watcher.review_transfers();
         parts.watcher.review_windows();
         parts.machine.replace_held_threads();
+        let stalled_after = parts.settings.election_timeout_min.saturating_mul(CAPTURE_TIMEOUTS);
+        parts.snapshot_permits.pass_stalled_capture(stalled_after);
         if parts.scheduler.budget.set_groups(parts.registry.len()) {
             parts.watcher.slots.all().iter().for_each(|slot| slot.ring());
         }

@@ -209,6 +209,7 @@ impl Driver {
             self.handover.deadline(),
             self.digests.deadline().filter(|_| self.is_resting()),
             self.stored_commit.deadline,
+            self.snapshots.deadline(),
         ];
         let of_core = if self.is_resting() || self.is_muted() {
             Timestamp(u64::MAX)
@@ -273,6 +274,9 @@ impl Driver {
         self.step_announcements();
         self.step_replay();
         self.step_stored_commit();
+        if let Some(input) = self.snapshots.remove_spare(&self.core, self.now, &mut self.threads) {
+            self.step(input);
+        }
         self.snapshots.capture(&mut self.threads);
         self.submit();
         self.publish(&mut arrivals);

@@ -26,6 +26,7 @@ mod service_watch;
 mod snapshots;
 mod space;
 mod spare_memory;
+mod spare_snapshot;
 mod stop;
 mod stored_commit;
 mod surroundings;

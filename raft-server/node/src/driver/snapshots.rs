@@ -10,6 +10,7 @@ use raft_core::{
 };
 
 use super::files_questions::FilesQuestions;
+use super::spare_snapshot::SpareSnapshot;
 use crate::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
 use crate::host::Host;
 use crate::mailbox::{
@@ -18,6 +19,7 @@ use crate::mailbox::{
 use crate::snapshot_error::SnapshotRequestError;
 use crate::snapshots::Snapshots;
 use crate::snapshots::life::SnapshotLife;
+use crate::snapshots::permits::CaptureTicket;
 use crate::snapshots::writer::SnapshotTask;
 use crate::threads::Threads;
 
@@ -31,6 +33,9 @@ pub(crate) struct SnapshotDispatch {
     snapshots: Option<Arc<Snapshots>>,
     mailbox: Arc<Mailbox>,
     life: SnapshotLife,
+    /// In a host of many groups, while a capture is wanted or in progress.
+    ticket: Option<CaptureTicket>,
+    spare: SpareSnapshot,
     /// The followers to which a transfer is in progress, each with the last entry of its snapshot.
     sending: BTreeMap<NodeId, LogId>,
     questions: FilesQuestions,
@@ -47,6 +52,8 @@ impl SnapshotDispatch {
             snapshots,
             mailbox,
             life: SnapshotLife::default(),
+            ticket: None,
+            spare: SpareSnapshot::default(),
             sending: BTreeMap::new(),
             questions: FilesQuestions::default(),
             compactions: Vec::new(),
@@ -233,6 +240,13 @@ impl SnapshotDispatch {
         core: &raft_core::Node,
         threads: &mut Threads,
     ) -> Vec<Input> {
+        if matches!(
+            report,
+            SnapshotReport::Secured(_) | SnapshotReport::Taken(_) | SnapshotReport::NotTaken(_)
+        ) {
+            // The next capture of this group waits behind the other groups.
+            self.ticket = None;
+        }
         match report {
             SnapshotReport::Due => {
                 self.life.on_due();
@@ -276,9 +290,50 @@ impl SnapshotDispatch {
 
     /// Begins a capture, if one is wanted and none is in progress.
     pub(crate) fn capture(&mut self, threads: &mut Threads) {
+        if !self.life.is_busy() {
+            self.ticket = None;
+            return;
+        }
+        if let Some(permits) = self.snapshots.as_deref().and_then(Snapshots::permits)
+            && !self.life.is_capturing()
+            && !self
+                .ticket
+                .get_or_insert_with(|| permits.request_capture(&self.mailbox))
+                .is_granted()
+        {
+            return;
+        }
         if let Some(purpose) = self.life.begin_capture(self.files_format().is_some()) {
             threads.capture(purpose);
         }
+    }
+
+    /// When [`remove_spare`](Self::remove_spare) has to be called.
+    pub(crate) const fn deadline(&self) -> Option<Timestamp> {
+        self.spare.deadline
+    }
+
+    /// In a host of many groups, removes a snapshot that neither a restart nor a follower needs. A later transfer finds it
+    /// missing, and has another one captured. Returns an input for the core.
+    pub(crate) fn remove_spare(
+        &mut self,
+        core: &raft_core::Node,
+        now: Timestamp,
+        threads: &mut Threads,
+    ) -> Option<Input> {
+        let snapshots = self.snapshots.as_deref().filter(|it| it.permits().is_some())?;
+        if self.life.is_busy() || !self.sending.is_empty() {
+            self.spare.deadline = None;
+            return None;
+        }
+        let last = self.spare.due(core, now, snapshots.machine_durable())?;
+        if last == LogId::FIRST_STATE {
+            // While the log begins there, founders compare their first states by this snapshot.
+            return Some(Input::Compact);
+        }
+        self.spare.on_removed();
+        threads.snapshot(SnapshotTask::RemoveBefore(last.index.next()));
+        None
     }
 
     /// The node has stopped. Waits until nothing has its snapshot store.
@@ -297,6 +352,7 @@ impl SnapshotDispatch {
 
     /// The inputs that tell the core of a snapshot in the store.
     fn on_durable(&mut self, last: LogId) -> Vec<Input> {
+        self.spare.on_held(last);
         let taken = Input::SnapshotTaken(SnapshotTaken::Durable { last });
         let mut inputs = vec![taken, Input::DurablyApplied(last.index)];
         inputs.append(&mut self.compact(last.index));

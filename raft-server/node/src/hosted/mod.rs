@@ -9,6 +9,7 @@ pub use crate::log_task::LogTask;
 pub use crate::panic_message::panic_message;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
+pub use crate::snapshots::permits::SnapshotPermits;
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, SpaceLevel, StartSchedule, Turn};
 

@@ -9,6 +9,7 @@ use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
 
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
+use super::permits::SnapshotPermits;
 use super::reception::Receptions;
 use super::replacement::Replacement;
 use super::spare_space::SpareSpace;
@@ -33,6 +34,8 @@ pub(crate) struct Snapshots {
     spare_space: Option<Arc<SpareSpace>>,
     /// The index of the last entry that the state machine has applied and flushed.
     applied: AtomicU64,
+    /// The index up to which the state machine is durable without a snapshot.
+    machine_durable: AtomicU64,
     /// That of the state machine, from its opening on.
     state_check: OnceLock<Option<StateCheck>>,
     /// That of the state machine, if it has one.
@@ -61,6 +64,7 @@ impl Snapshots {
             refused: RefusedSnapshots::default(),
             spare_space,
             applied,
+            machine_durable: AtomicU64::new(0),
             state_check: OnceLock::new(),
             files_format: OnceLock::new(),
             exists: Published::new(()),
@@ -136,6 +140,20 @@ impl Snapshots {
     /// The state machine has applied and flushed every entry up to this one.
     pub(crate) fn on_flushed(&self, applied: LogIndex) {
         self.applied.store(applied.get(), Ordering::Release);
+    }
+
+    /// The state machine itself has reported this index as durable.
+    pub(crate) fn on_machine_durable(&self, index: LogIndex) {
+        self.machine_durable.store(index.get(), Ordering::Release);
+    }
+
+    pub(crate) fn machine_durable(&self) -> LogIndex {
+        LogIndex(self.machine_durable.load(Ordering::Acquire))
+    }
+
+    /// `None` in a single node.
+    pub(crate) const fn permits(&self) -> Option<&Arc<SnapshotPermits>> {
+        self.options.permits.as_ref()
     }
 
     pub(super) fn store(&self) -> &dyn SnapshotStore {

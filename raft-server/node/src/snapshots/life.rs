@@ -37,6 +37,15 @@ impl SnapshotLife {
         self.is_due = true;
     }
 
+    pub(crate) const fn is_capturing(&self) -> bool {
+        self.capturing.is_some()
+    }
+
+    /// Whether a capture is wanted or in progress.
+    pub(crate) const fn is_busy(&self) -> bool {
+        self.is_capturing() || self.is_needed || self.is_due
+    }
+
     /// The capture that begins now, if one does. `has_files` states whether the state machine has that form.
     pub(crate) const fn begin_capture(&mut self, has_files: bool) -> Option<CapturePurpose> {
         if self.capturing.is_some() || !(self.is_needed || self.is_due) {

@@ -19,6 +19,7 @@ pub(crate) mod first_state;
 mod host;
 pub(crate) mod life;
 mod options;
+pub(crate) mod permits;
 mod receive;
 mod reception;
 pub(crate) mod recovery;

@@ -7,6 +7,7 @@ use std::{fmt, io};
 
 use raft_core::ports::SnapshotStore;
 
+use super::permits::SnapshotPermits;
 use crate::disk_budget::DiskBudget;
 use crate::snapshot_error::TooLittleSpace;
 use crate::volume::Volume;
@@ -21,6 +22,8 @@ pub struct SnapshotOptions {
     pub(super) store: Arc<dyn SnapshotStore>,
     pub(super) bytes_per_second_max: Option<NonZeroU64>,
     pub(super) disk: Option<DiskBudget>,
+    /// `None` in a single node.
+    pub(super) permits: Option<Arc<SnapshotPermits>>,
 }
 
 impl SnapshotOptions {
@@ -34,7 +37,7 @@ impl SnapshotOptions {
     /// As [`new`](Self::new), for a store that others hold too.
     #[must_use]
     pub const fn shared(store: Arc<dyn SnapshotStore>) -> Self {
-        Self { store, bytes_per_second_max: None, disk: None }
+        Self { store, bytes_per_second_max: None, disk: None, permits: None }
     }
 
     /// Sends at most this many bytes of a snapshot in one second to each follower; `None`, the
@@ -90,6 +93,15 @@ impl SnapshotOptions {
     pub fn low_space_check(&self) -> Option<impl Fn(bool) -> bool + Clone + Send + use<>> {
         let disk = self.disk.clone()?;
         Some(move |was_low| disk.sample(was_low).is_some_and(|(_, is_low)| is_low))
+    }
+
+    /// For a host of many groups: the node shares these permits, and removes a snapshot that only repeats the durable
+    /// state of its state machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hosted(mut self, permits: Arc<SnapshotPermits>) -> Self {
+        self.permits = Some(permits);
+        self
     }
 
     /// Checks that this many bytes can be written, and that the reserve stays free.

@@ -7,6 +7,7 @@ use raft_core::ports::{
     SnapshotResponse, SnapshotWriter,
 };
 use raft_core::{Body, LogId, Message, NodeId};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::acceptance::Beginning;
 use super::host::Snapshots;
@@ -24,6 +25,8 @@ struct Incoming {
     /// Installs the snapshot.
     message: Message,
     reception: ReceptionGuard,
+    /// `None` in a single node.
+    permit: Option<OwnedSemaphorePermit>,
     progress: TransferGuard,
     beginning: Beginning,
     snapshots: Arc<Snapshots>,
@@ -93,6 +96,8 @@ impl Snapshots {
             checksum: offer.checksum,
         };
         let reception = self.receptions.begin(message.rpc.term())?;
+        let permit =
+            self.permits().map(|it| it.try_receive().ok_or(SnapshotRefusal::Busy)).transpose()?;
         // What an interrupted reception has left is continued, or makes room for this one.
         let stored = self.store().prepare_reception(&metadata).map_err(|error| refusal(&error))?;
         // The data is stored, and then the state machine builds its new state beside the old one. Files that it
@@ -115,6 +120,7 @@ impl Snapshots {
                 writer,
                 message,
                 reception,
+                permit,
                 progress,
                 beginning,
                 snapshots,
@@ -174,6 +180,7 @@ impl IncomingSnapshot for Incoming {
             writer,
             message,
             reception: _reception,
+            permit: _permit,
             progress: _progress,
             beginning,
             snapshots,

@@ -62,7 +62,8 @@ pub(crate) fn recover(
         Some(snapshots) => {
             snapshots.on_flushed(applied.index);
             let in_snapshot = covered.map_or(LogIndex::ZERO, |last| last.index);
-            state_machine.durable_applied()?.max(in_snapshot)
+            snapshots.on_machine_durable(state_machine.durable_applied()?);
+            snapshots.machine_durable().max(in_snapshot)
         }
         None => LogIndex::ZERO,
     };

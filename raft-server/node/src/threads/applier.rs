@@ -301,10 +301,9 @@ impl Applier {
     /// Reports how far the state machine is durable, if that rose. A node without a snapshot store
     /// reports nothing, because it could not replace the entries that the core then removes.
     fn report_durable(&mut self) -> Result<(), StorageFailure> {
-        if self.snapshots.is_none() {
-            return Ok(());
-        }
+        let Some(snapshots) = &self.snapshots else { return Ok(()) };
         let durable = self.state_machine.durable_applied()?;
+        snapshots.on_machine_durable(durable);
         if self.undurable.on_durable(durable) {
             self.report(ApplierReport::Durable(durable));
         }
