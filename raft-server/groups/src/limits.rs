@@ -30,7 +30,7 @@ pub struct HostLimits {
     pub snapshots_receiving_max: usize,
     /// Threads that call state machines. Default: the number of cores.
     pub apply_threads: usize,
-    /// Each thread that is held in a long call is replaced, until there are so many. Default: 256.
+    /// Threads are added while calls block the others, until there are so many. Default: 256.
     pub apply_threads_max: usize,
     /// The queues of each group. Default: those of a single node, with at most 8 MiB in each.
     pub queues: QueueLimits,

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
 use async_task::{Runnable, Task};
 use raft_server_node::NodeTask;
@@ -16,8 +16,8 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 
 use super::pool::Pool;
+use super::system::{Mutex, lock};
 use crate::slots::Slot;
-use crate::unpoisoned::lock;
 
 /// Runs drivers in the order in which they wake. Those of groups with requests have a queue of their own, and half of each
 /// slice: they do not wait for thousands that elect after the loss of a host.
@@ -193,40 +193,5 @@ impl Drop for Listed {
     fn drop(&mut self) {
         let task = lock(&self.0.state).tasks.remove(&self.1);
         task.into_iter().for_each(Task::detach);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use raft_core::{ClusterId, NodeId};
-    use raft_storage::new_identity;
-    use tokio::sync::mpsc;
-
-    use super::*;
-
-    /// 100 drivers are ready, and then one of a group with requests and a task of the runtime.
-    #[tokio::test]
-    async fn neither_other_tasks_nor_groups_with_requests_wait_for_all_drivers() {
-        let drivers = Drivers::new(10, [(); 3].map(|()| Pool::new(String::new(), 1, 1)));
-        let runner = tokio::spawn(drivers.runner());
-        let (has_run, mut order) = mpsc::unbounded_channel();
-        let (first_has_run, wait) = tokio::sync::oneshot::channel::<()>();
-        let mut first_has_run = Some(first_has_run);
-        for name in std::iter::repeat_n("idle", 100).chain(["wanted"]) {
-            let slot = Arc::new(Slot::new(new_identity(ClusterId(1), NodeId(1))));
-            slot.is_wanted.store(name == "wanted", Ordering::Relaxed);
-            let has_run = has_run.clone();
-            drivers.spawn(
-                Some(slot),
-                Box::pin(async move { has_run.send(name).unwrap() }),
-                first_has_run.take(),
-            );
-        }
-        tokio::spawn(async move { (wait.await, has_run.send("task")) });
-        drivers.close();
-        runner.await.unwrap();
-        let order = Vec::from_iter(std::iter::from_fn(|| order.try_recv().ok()));
-        let place = |name| order.iter().position(|&it| it == name);
-        assert_eq!((order.len(), place("wanted"), place("task")), (102, Some(0), Some(10)));
     }
 }

@@ -1,16 +1,17 @@
 //! Threads that take turns among tasks whose polls may block.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::mem;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use async_task::Runnable;
 use raft_core::GroupId;
 use raft_server_node::NodeTask;
 
-use crate::unpoisoned::lock;
+use super::job_queue::JobQueue;
+use super::system::{Builder, Condvar, Instant, Mutex, MutexGuard, cpu_time, lock};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::pool";
@@ -23,7 +24,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 /// A task, with the group that it works for.
 type Job = Runnable<Option<GroupId>>;
 
-/// Runs tasks in the order in which they wake. Threads begin with the first work.
+/// Runs tasks in the order of a [`JobQueue`]. Threads begin with the first work.
 #[derive(Debug)]
 pub(crate) struct Pool {
     name: String,
@@ -36,7 +37,12 @@ pub(crate) struct Pool {
 
 #[derive(Debug, Default)]
 struct State {
-    jobs: VecDeque<Job>,
+    jobs: JobQueue<Job>,
+    /// Since `reviewed_at`.
+    slow_calls: SlowCalls,
+    reviewed_at: Option<Instant>,
+    /// When a review last found held threads, or more slow calls than half of the usual threads can make.
+    needed_at: Option<Instant>,
     /// Each thread by its number, with its call.
     threads: BTreeMap<u64, Option<Call>>,
     next_number: u64,
@@ -54,6 +60,13 @@ struct Call {
     began: Instant,
 }
 
+/// The sums over calls of slow groups.
+#[derive(Clone, Copy, Debug, Default)]
+struct SlowCalls {
+    time: Duration,
+    cpu_time: Duration,
+}
+
 impl Pool {
     pub(crate) fn new(name: String, threads: usize, threads_max: usize) -> Arc<Self> {
         let (threads, state) = (threads.min(threads_max), Mutex::default());
@@ -69,14 +82,24 @@ impl Pool {
     }
 
     /// Replaces the threads that are held. If all are, and work waits, more may be to come: their number doubles.
+    /// It also doubles if work waits while the threads spend most of their time blocked in shorter calls. More threads
+    /// would not help calls that compute, and would take the cores from the drivers.
     pub(crate) fn replace_held(self: &Arc<Self>) {
         let mut state = lock(&self.state);
         let held = state.held().count();
-        if held == 0 {
+        let (slow, now) = (mem::take(&mut state.slow_calls), Instant::now());
+        let interval = state.reviewed_at.replace(now).map_or(Duration::MAX, |at| now - at);
+        let time_of =
+            |threads: usize| interval.saturating_mul(threads.try_into().unwrap_or(u32::MAX));
+        if held == 0 && slow.time <= time_of(self.threads) / 2 {
             return;
         }
+        state.needed_at = Some(now);
         let free = state.threads.len() - held;
-        let doubled = if free == 0 { held.min(state.jobs.len()) } else { 0 };
+        let are_blocked =
+            slow.time > time_of(free) / 2 && slow.cpu_time < time_of(self.threads) / 4;
+        let doubled =
+            if free == 0 || are_blocked { state.threads.len().min(state.jobs.len()) } else { 0 };
         for _ in 0..self.threads.saturating_sub(free).max(doubled) {
             self.add_thread(&mut state);
         }
@@ -111,7 +134,7 @@ impl Pool {
 
     fn push(self: &Arc<Self>, job: Job) {
         let mut state = lock(&self.state);
-        state.jobs.push_back(job);
+        state.jobs.push(*job.metadata(), job);
         if state.deferring == 0 {
             self.wake_threads(state);
         }
@@ -133,7 +156,7 @@ impl Pool {
             return;
         }
         let (pool, number) = (Arc::clone(self), state.next_number);
-        match thread::Builder::new().name(self.name.clone()).spawn(move || pool.run(number)) {
+        match Builder::new().name(self.name.clone()).spawn(move || pool.run(number)) {
             Ok(_) => {
                 state.next_number += 1;
                 state.threads.insert(number, None);
@@ -146,26 +169,39 @@ impl Pool {
     }
 
     fn run(&self, number: u64) {
-        while let Some(job) = self.next_job(number) {
+        let mut used = None;
+        while let Some((job, is_slow)) = self.next_job(number, used) {
+            let before = is_slow.then(cpu_time).flatten();
             // The task is dropped then, which its owner notices.
             let _ = panic::catch_unwind(AssertUnwindSafe(|| job.run()));
+            used = before.and_then(|before| cpu_time()?.checked_sub(before));
         }
     }
 
-    /// `None` if the thread ends.
-    fn next_job(&self, number: u64) -> Option<Job> {
+    /// `None` if the thread ends. `used` is the CPU time of the thread's last call, if that was of a slow group.
+    fn next_job(&self, number: u64, used: Option<Duration>) -> Option<(Job, bool)> {
         let mut state = lock(&self.state);
         let mut has_waited_long = false;
         loop {
-            let job = state.jobs.pop_front();
-            let call =
-                job.as_ref().map(|job| Call { group: *job.metadata(), began: Instant::now() });
-            state.threads.insert(number, call);
+            let (job, now) = (state.jobs.pop(), Instant::now());
+            let call = job.as_ref().map(|(job, _)| Call { group: *job.metadata(), began: now });
+            if let Some(Some(Call { group: Some(group), began })) =
+                state.threads.insert(number, call)
+            {
+                state.jobs.on_call(group, now - began);
+                if let Some(used) = used {
+                    state.slow_calls.time += now - began;
+                    state.slow_calls.cpu_time += used;
+                }
+            }
             if job.is_some() {
                 return job;
             }
             let is_spare = || state.threads.len() - state.held().count() > self.threads;
-            if state.is_closed || has_waited_long && is_spare() {
+            // Under a load of quick calls all threads take turns, and none waits long.
+            let is_calm = state.needed_at.is_some_and(|at| now - at >= IDLE_TIME_MAX);
+            let has_grown = state.threads.len() > self.threads;
+            if state.is_closed || has_grown && (has_waited_long || is_calm) && is_spare() {
                 state.threads.remove(&number);
                 return None;
             }
