@@ -25,6 +25,10 @@ const FLOOD_CLIENTS: u64 = 24;
 /// Causes faults for this time, and returns when all have ended.
 pub(super) async fn cause_faults(hosts: &Arc<Hosts>, time: Duration) {
     let (world, mut lasting) = (&hosts.world, JoinSet::new());
+    for (node, disk) in hosts.disks.clone() {
+        let hosts = Arc::clone(hosts);
+        tokio::spawn(disk.run_short(node, Arc::clone(world), move || hosts.count("full disks", 1)));
+    }
     while world.elapsed() < time {
         sleep(world.millis(0..2_500)).await;
         let group = world.random(|prng| Arc::clone(prng.pick(&hosts.groups)));

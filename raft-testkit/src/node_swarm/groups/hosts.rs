@@ -11,6 +11,7 @@ use raft_server_node::{NodeHandle, SimulatedHost, StopReason};
 use raft_storage::{MemLogStore, MemSnapshotStores};
 use tokio::time::sleep;
 
+use super::full_disks::DiskSpace;
 use super::group::Group;
 use super::setup::Setup;
 use super::simulation::Member;
@@ -38,6 +39,7 @@ pub(super) struct Hosts {
     pub(super) setup: Setup,
     pub(super) groups: Vec<Arc<Group>>,
     pub(super) machines: Machines,
+    pub(super) disks: BTreeMap<NodeId, DiskSpace>,
     places: BTreeMap<NodeId, Mutex<Place>>,
     pub(super) statistics: Mutex<GroupStatistics>,
 }
@@ -72,6 +74,7 @@ impl Hosts {
             groups,
             machines: Machines::new(world, setup.hosts, observers, conditions)
                 .with_history(has_history(setup.seed)),
+            disks: (1..=setup.hosts).map(|id| (NodeId(id), DiskSpace::default())).collect(),
             places: (1..=setup.hosts).map(place).collect(),
             statistics: Mutex::default(),
         }
@@ -231,11 +234,12 @@ impl Hosts {
         let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
         let (groups, machine, of_all) =
             (self.groups.clone(), Arc::clone(machine), Arc::clone(world));
+        let disk = self.disks[&node].clone();
         let simulation = move |group: Option<GroupId>| -> Arc<dyn SimulatedHost> {
             let Some(group) = group else { return Arc::new(machine.host()) };
             let group = Arc::clone(&groups[place_of(group)]);
             let (observed, world) = (group.observed(&machine, node), Arc::clone(&of_all));
-            Arc::new(machine.with(Member { observed, world, group }))
+            Arc::new(machine.with(Member { observed, world, group, disk: disk.clone() }))
         };
         let builder = GroupHost::builder(Identity {
             cluster: ClusterId(1),
@@ -254,6 +258,7 @@ impl Hosts {
         .store(self.machines.open_log(node, &place.log, true))
         .snapshots(snapshots)
         .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        let builder = self.disks[&node].measured_by(builder, world);
         match self.setup.sleep_after {
             Some(time) => builder.sleep_after(time),
             None => builder,

@@ -2,6 +2,7 @@
 
 mod aftermath;
 mod faults;
+mod full_disks;
 mod group;
 mod hosts;
 mod run;

@@ -52,6 +52,8 @@ impl Setup {
         limits.elections_max = world.random(|prng| *prng.pick(&[1, 8, 512]));
         limits.link_bytes_max = world.random(|prng| *prng.pick(&[1_000, 1 << 20]));
         limits.snapshots_sending_max = world.random(|prng| *prng.pick(&[1, 4]));
+        limits.snapshots_capturing_max = limits.snapshots_sending_max;
+        limits.snapshots_receiving_max = limits.snapshots_sending_max;
         limits.queues = queue_limits(world.millis(150..500));
         limits.log.slack_bytes = 1 << 10;
         // A clock may run at half the rate, and clients wait for 5 seconds.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use raft_core::{Effect, Event, Input, Node, RoleCause, RoleKind};
 use raft_server_node::NodeThread;
 
+use super::full_disks::DiskSpace;
 use super::group::Group;
 use crate::node_swarm::observed::ObservedNode;
 use crate::node_swarm::shared::Shared;
@@ -16,6 +17,7 @@ pub(super) struct Member {
     pub(super) observed: ObservedNode,
     pub(super) world: Arc<Shared>,
     pub(super) group: Arc<Group>,
+    pub(super) disk: DiskSpace,
 }
 
 impl Harness for Member {
@@ -51,6 +53,7 @@ impl Harness for Member {
             let observed = format!("node {node} begins term {}", core.term());
             shared.violate("no term rises while a quorum hears its leader", &observed);
         }
+        self.disk.check(node, effects, shared);
         self.group.observer.core_stepped(clock, input, effects, core);
         self.observed.delay_restore(effects, &self.world);
     }

@@ -13,6 +13,7 @@ const EXPECTED: &[&str] = &[
     "destroyed members",
     "disk failures",
     "floods",
+    "full disks",
     "groups that stop alone",
     "hanging state machines",
     "joins after a report",
