@@ -18,7 +18,7 @@ use crate::error::HostStartError;
 use crate::host::GroupHost;
 use crate::limits::HostLimits;
 use crate::log::{Disk, DiskOptions, LogQueue, write_log};
-use crate::parts::{AdjustHistory, AdjustSnapshots, Parts};
+use crate::parts::{AdjustHistory, AdjustSnapshots, Operating, Parts};
 use crate::registry::Registry;
 use crate::scheduling::Scheduler;
 use crate::supervisor::{Supervisor, silent_ticks_max};
@@ -38,6 +38,7 @@ pub struct GroupHostBuilder {
     sleep_after: Option<Duration>,
     keeps_liveness: bool,
     spreads_leaders: bool,
+    collects_removed: bool,
     recording_bytes_max: Option<usize>,
     store: Option<Box<dyn LogStore>>,
     snapshots: Option<Arc<dyn SnapshotStores>>,
@@ -64,6 +65,7 @@ impl GroupHost {
             sleep_after: None,
             keeps_liveness: true,
             spreads_leaders: true,
+            collects_removed: false,
             recording_bytes_max: None,
             store: None,
             snapshots: None,
@@ -155,6 +157,15 @@ impl GroupHostBuilder {
     #[must_use]
     pub const fn spread_leaders(mut self, spreads: bool) -> Self {
         self.spreads_leaders = spreads;
+        self
+    }
+
+    /// Whether the host [destroys](GroupHost::destroy_removed) each member whose proof of removal has held for five
+    /// election timeouts. By default it does not. Remove the state machine's data after
+    /// [`HostEvent::GroupDestroyed`](crate::HostEvent::GroupDestroyed).
+    #[must_use]
+    pub const fn collect_removed(mut self, collects: bool) -> Self {
+        self.collects_removed = collects;
         self
     }
 
@@ -268,6 +279,10 @@ impl GroupHostBuilder {
             started: tokio::time::Instant::now(),
             confirmed: Mutex::default(),
             recoveries: Arc::default(),
+            operating: Operating {
+                collects_removed: self.collects_removed,
+                ..Operating::default()
+            },
             shutdown: tokio::sync::Notify::new(),
             stopped: tokio::sync::watch::Sender::new(None),
         }

@@ -162,8 +162,8 @@ impl GroupHost {
         Ok(self.parts().log.mark_fixed(group).await?)
     }
 
-    /// Stops all groups, and closes the stores and the transport. The groups first
-    /// [hand over](NodeHandle::hand_over) their leaderships, for at most half of
+    /// Stops all groups, and closes the stores and the transport. The host first
+    /// [drains](Self::drain), for at most half of
     /// [`shutdown_time_max`](crate::HostLimits::shutdown_time_max).
     pub async fn shutdown(&self) {
         self.parts().shutdown.notify_one();
@@ -195,7 +195,7 @@ impl GroupHost {
         (group, started.await)
     }
 
-    fn parts(&self) -> &Arc<Parts> {
+    pub(crate) fn parts(&self) -> &Arc<Parts> {
         &self.0.0
     }
 }

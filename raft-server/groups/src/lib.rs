@@ -59,6 +59,7 @@ mod life;
 mod limits;
 mod log;
 mod observation;
+mod operating;
 #[cfg(feature = "quic")]
 mod over_quic;
 mod parts;
@@ -79,5 +80,9 @@ pub use connections::UnknownGroup;
 pub use error::{GroupError, HostStartError};
 pub use host::{GroupHost, Recovery};
 pub use limits::HostLimits;
-pub use observation::{Finding, HostEvent, HostEvents, HostExplanation, HostStatus};
+pub use observation::{
+    Finding, GroupReport, HostEvent, HostEvents, HostExplanation, HostReport, HostStatus,
+    MemberReport,
+};
+pub use operating::{Decommission, Unfinished};
 pub use start::Start;

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Prng, Settings};
 use raft_server_node::hosted::SnapshotPermits;
-use raft_server_node::{HistoryId, NodeBuilder, NodeThread, SnapshotOptions, StopReason};
+use raft_server_node::{
+    CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, SnapshotOptions, StopReason,
+};
 use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
 
@@ -53,12 +55,34 @@ pub(crate) struct Parts {
     pub(crate) confirmed: Mutex<BTreeMap<GroupId, HistoryId>>,
     /// Each call of `recover` holds a clone.
     pub(crate) recoveries: Arc<()>,
+    pub(crate) operating: Operating,
     pub(crate) shutdown: Notify,
     /// Set once all groups have stopped, and the stores and the transport are closed.
     pub(crate) stopped: watch::Sender<Option<StopReason>>,
 }
 
+/// The state behind the calls of an operator.
+#[derive(Default)]
+pub(crate) struct Operating {
+    /// Notified by each drain and each resume.
+    pub(crate) drain_changed: Notify,
+    /// Held during a report.
+    pub(crate) sums: tokio::sync::Mutex<CounterSums>,
+    /// Held during a decommission.
+    pub(crate) decommission: tokio::sync::Mutex<()>,
+    pub(crate) collects_removed: bool,
+}
+
 impl Parts {
+    pub(crate) fn is_draining(&self) -> bool {
+        self.scheduler.is_draining.load(Ordering::Relaxed)
+    }
+
+    /// The handles of the groups that are running, ascending.
+    pub(crate) fn running(&self) -> Vec<NodeHandle> {
+        self.registry.all().iter().filter_map(|(_, phase)| phase.handle().cloned()).collect()
+    }
+
     /// Whether it has enough to do without groups that wake for a repair.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_recovering()
@@ -98,7 +122,7 @@ impl Parts {
         HostExplanation { node: self.identity.node, status, findings }
     }
 
-    fn status_of(&self, groups: &[(GroupId, Phase)]) -> HostStatus {
+    pub(crate) fn status_of(&self, groups: &[(GroupId, Phase)]) -> HostStatus {
         let leaders =
             || groups.iter().filter_map(|(_, phase)| Some(phase.handle()?.leadership().leader));
         let (elections, elections_queued) = self.scheduler.election_counts();
@@ -120,6 +144,7 @@ impl Parts {
             log_bytes: log.usage.stored_bytes,
             log_live_bytes: log.usage.live_bytes,
             threads: self.machine.thread_count(),
+            is_draining: self.is_draining(),
         }
     }
 
@@ -138,6 +163,7 @@ impl Parts {
         findings.extend(
             failed.filter_map(|(peer, error)| Some(Finding::ConnectionFailed(peer, error?))),
         );
+        findings.extend(status.is_draining.then_some(Finding::Draining(status.leading)));
         let ready = self.machine.ready_drivers();
         findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
         let unknown = self.unknown.with_leaders();

@@ -10,6 +10,7 @@ use raft_core::{GroupId, Identity, Membership, NodeId};
 use raft_server_node::hosted::Doorbell;
 use raft_server_node::{HostFinding, HostInsight};
 
+use crate::observation::Sampler;
 use crate::unpoisoned::lock;
 use crate::watch::SleepPoint;
 
@@ -26,6 +27,7 @@ pub(crate) struct Slot {
     pub(crate) is_wanted: AtomicBool,
     /// Set when the start of the group has ended, or its driver.
     pub(crate) has_one_end: AtomicBool,
+    pub(crate) sampler: Sampler,
     state: Mutex<SlotState>,
 }
 
@@ -78,6 +80,7 @@ impl Slot {
             is_queued: AtomicBool::new(false),
             is_wanted: AtomicBool::new(false),
             has_one_end: AtomicBool::new(false),
+            sampler: Sampler::default(),
             state: Mutex::default(),
         }
     }

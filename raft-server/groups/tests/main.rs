@@ -10,6 +10,7 @@ mod health;
 mod histories;
 mod life;
 mod machine;
+mod operating;
 mod sharing;
 mod sleep_schedules;
 mod snapshots;

@@ -125,6 +125,8 @@ pub use error::{
     BoxError, ChangeMembershipError, CommandError, ProposeError, QuorumAtRisk, ReadError,
     StartError, StopReason, StreamError, TransferError, WaitError,
 };
+#[doc(hidden)]
+pub use handle::CounterSums;
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use history::{
     Agreement, Conflict, HistoryId, HistoryStatus, Origin, Removal, ReplacedState, Yielded,

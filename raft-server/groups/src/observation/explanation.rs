@@ -73,6 +73,8 @@ pub enum Finding {
         /// The [reserve](crate::GroupHostBuilder::reserve_bytes).
         reserve_bytes: u64,
     },
+    /// The host is [draining](crate::GroupHost::drain), and still leads so many groups.
+    Draining(usize),
 }
 
 impl Finding {
@@ -136,6 +138,12 @@ impl fmt::Display for Finding {
                 ReadableBytes(*free_bytes),
                 ReadableBytes(*reserve_bytes)
             ),
+            Self::Draining(0) => {
+                f.write_str("the host is drained: it accepts no leadership until it is resumed")
+            }
+            Self::Draining(count) => {
+                write!(f, "the host is draining, and still leads {count} of its groups")
+            }
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",

@@ -36,6 +36,8 @@ pub struct HostStatus {
     pub log_live_bytes: u64,
     /// The threads of its pools.
     pub threads: usize,
+    /// Whether it [leaves all leaderships to other hosts](crate::GroupHost::drain).
+    pub is_draining: bool,
 }
 
 impl fmt::Display for HostStatus {

@@ -138,6 +138,10 @@ impl Schedule for GroupSchedule {
         self.scheduler.announcements.admit(Instant::now())
     }
 
+    fn is_draining(&self) -> bool {
+        self.scheduler.is_draining.load(Ordering::Relaxed)
+    }
+
     fn is_low_on_space(&self) -> bool {
         self.scheduler.is_low_on_space.load(Ordering::Relaxed) || self.scheduler.space.is_low()
     }
@@ -408,6 +412,7 @@ impl GroupSchedule {
     }
 
     fn publish(&mut self, core: &Node) {
+        self.slot.sampler.on_cycle(core);
         // The slot keeps it, so that no other one gets its address.
         let membership = Arc::as_ptr(core.membership()).addr();
         if mem::replace(&mut self.membership, membership) != membership {

@@ -23,6 +23,8 @@ pub(crate) struct Scheduler {
     /// Whether the disk has less free space than its reserve.
     pub(crate) is_low_on_space: AtomicBool,
     pub(crate) space: Arc<Space>,
+    /// Whether the host leaves all leaderships to other hosts.
+    pub(crate) is_draining: AtomicBool,
     /// How long after its last request a group falls asleep; `None` if none does.
     pub(super) sleep_after: Option<Duration>,
     pub(super) announcements: AnnouncementRate,
@@ -42,6 +44,7 @@ impl Scheduler {
             leading: AtomicU64::new(0),
             is_low_on_space: AtomicBool::new(false),
             space: Arc::default(),
+            is_draining: AtomicBool::new(false),
             sleep_after,
             announcements: AnnouncementRate::default(),
             elections: Mutex::new(Elections::new(limits.elections_max)),

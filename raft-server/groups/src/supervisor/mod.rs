@@ -1,5 +1,7 @@
 //! The task of a host: its ticks, what it sends, and its end.
 
+mod collecting;
+mod draining;
 mod space;
 mod spreading;
 mod task;

@@ -90,7 +90,7 @@ impl Spreading {
 }
 
 /// A transfer to a follower that lags would hold up the proposals of the group.
-async fn transfer(handle: &NodeHandle, to: NodeId) {
+pub(super) async fn transfer(handle: &NodeHandle, to: NodeId) {
     let status = handle.status().await.raft;
     let keeps_up =
         |it: &raft_core::ProgressStatus| it.is_caught_up || it.match_index == status.last_log.index;

@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::{StreamExt, stream};
 use raft_core::Settings;
 use raft_server_node::{NodeHandle, StopReason};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
+use super::collecting::collect_removed;
+use super::draining::{hand_over, keep_drained};
 use super::space::watch_space;
 use super::spreading::Spreading;
 use crate::parts::Parts;
@@ -25,8 +26,6 @@ const FLUSH_PAUSE: Duration = Duration::from_millis(5);
 /// Followers wake for elections while fewer groups wait for a cycle or a campaign, and a few after each pause in any case.
 const BACKLOG_MAX: usize = 128;
 const UNLED_WOKEN_MIN: usize = 4;
-/// The groups that hand over their leadership at a time, when the host shuts down.
-const HANDOVERS_MAX: usize = 128;
 /// After so many election timeouts in which no capture could begin, the oldest one counts as stalled.
 const CAPTURE_TIMEOUTS: u32 = 10;
 /// How long the end waits for the transport.
@@ -73,6 +72,8 @@ impl Supervisor {
             reason = self.run_groups() => self.reason = reason,
             () = flush(&parts) => {}
             never = watch_space(&parts) => match never {},
+            never = keep_drained(&parts) => match never {},
+            never = collect_removed(&parts) => match never {},
         }
         parts.watcher.wires.flush();
         parts.log.close();
@@ -105,17 +106,20 @@ impl Supervisor {
                 biased;
                 () = parts.shutdown.notified() => break StopReason::Shutdown,
                 _ = failure.changed() => {}
-                _ = ticks.tick() => self.on_tick(false),
+                _ = ticks.tick() => self.on_tick(),
             }
         };
         let running = parts.registry.close();
         if matches!(reason, StopReason::Shutdown) {
-            let mut handing_over = pin!(hand_over(&parts, &running));
+            parts.scheduler.is_draining.store(true, Ordering::Relaxed);
+            // The groups for which the time does not suffice elect their leaders, as after a crash.
+            let time_max = parts.limits.shutdown_time_max / 2;
+            let mut handing_over = pin!(timeout(time_max, hand_over(&parts, running.clone())));
             loop {
                 tokio::select! {
                     biased;
-                    () = &mut handing_over => break,
-                    _ = ticks.tick() => self.on_tick(true),
+                    _ = &mut handing_over => break,
+                    _ = ticks.tick() => self.on_tick(),
                 }
             }
         }
@@ -132,13 +136,14 @@ impl Supervisor {
         }
     }
 
-    fn on_tick(&mut self, is_leaving: bool) {
+    fn on_tick(&mut self) {
         let is_stalled = self.is_log_stalled();
         let parts = &self.parts;
         let leading = parts.scheduler.leading.load(Ordering::Relaxed);
         let is_busy = parts.is_busy();
         // Peers give leaderships only to a host that leads fewer groups than they do.
-        let wants_none = is_leaving || parts.scheduler.is_low_on_space.load(Ordering::Relaxed);
+        let wants_none =
+            parts.is_draining() || parts.scheduler.is_low_on_space.load(Ordering::Relaxed);
         parts.watcher.with(|watch| {
             watch.set_busy(is_busy);
             watch.on_tick(if wants_none { u64::MAX } else { leading }, is_stalled);
@@ -151,7 +156,7 @@ impl Supervisor {
         if parts.scheduler.budget.set_groups(parts.registry.len()) {
             parts.watcher.slots.all().iter().for_each(|slot| slot.ring());
         }
-        if let Some(spreading) = &mut self.spreading {
+        if let Some(spreading) = self.spreading.as_mut().filter(|_| !parts.is_draining()) {
             spreading.on_tick(parts, leading);
         }
         self.ticks = (self.ticks + 1) % silent_ticks_max(&parts.settings);
@@ -168,13 +173,6 @@ impl Supervisor {
         self.log_wait = (progress.syncs, if waits { ticks.saturating_add(1) } else { 0 });
         self.log_wait.1 > ticks_in(settings.stall_timeout(), settings)
     }
-}
-
-/// The groups for which the time does not suffice elect their leaders, as after a crash.
-async fn hand_over(parts: &Parts, running: &[NodeHandle]) {
-    let all = stream::iter(running.to_vec())
-        .for_each_concurrent(HANDOVERS_MAX, |group| async move { drop(group.hand_over().await) });
-    let _ = timeout(parts.limits.shutdown_time_max / 2, all).await;
 }
 
 /// Also waits for the groups that are started or destroyed. Returns false if a call of a port is left behind.

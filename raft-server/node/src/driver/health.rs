@@ -37,7 +37,8 @@ impl Driver {
         let unchanged = self.health.waiting.filter(|&(before, _)| before == steps && !has_paused);
         self.health.waiting = waits.then(|| unchanged.unwrap_or((steps, self.now)));
 
-        let own = if self.shared.is_leaving() {
+        let is_draining = self.schedule.as_ref().is_some_and(|schedule| schedule.is_draining());
+        let own = if is_draining || self.shared.is_leaving() {
             Health::Leaving
         } else if self.health.stalled_for(self.now) >= self.core.config().stall_timeout() {
             Health::Stalled

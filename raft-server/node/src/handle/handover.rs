@@ -33,6 +33,12 @@ impl NodeHandle {
     /// That of the last attempt. The node may still lead.
     pub async fn hand_over(&self) -> Result<(), TransferError> {
         self.shared().leave();
+        self.transfer_to_healthiest().await
+    }
+
+    /// The transfers of [`hand_over`](Self::hand_over), for `raft-server-groups`. It may change in any release.
+    #[doc(hidden)]
+    pub async fn transfer_to_healthiest(&self) -> Result<(), TransferError> {
         // A candidate may be the target of a transfer, and is about to lead.
         let may_lead = || matches!(self.leadership().role, RoleKind::Leader | RoleKind::Candidate);
         if !may_lead() {

@@ -2,6 +2,7 @@
 
 mod backup;
 mod commands;
+mod counters;
 mod fencing;
 mod handover;
 mod history;
@@ -15,6 +16,7 @@ mod services;
 mod settings;
 
 pub use commands::CommandStream;
+pub use counters::CounterSums;
 pub use fencing::Leading;
 pub use node_handle::NodeHandle;
 pub use recordings::RecordingError;

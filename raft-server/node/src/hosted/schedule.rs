@@ -46,6 +46,9 @@ pub trait Schedule: Send {
         false
     }
 
+    /// Whether the host leaves all leaderships to other hosts.
+    fn is_draining(&self) -> bool;
+
     /// Whether the leader may send its commit index in messages of their own now; by default it may. Otherwise the
     /// followers get it with the next append or heartbeat.
     fn admit_announcement(&mut self) -> bool {

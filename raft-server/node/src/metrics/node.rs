@@ -7,6 +7,7 @@ use raft_core::ports::PeerRefusal;
 use raft_core::{Participation, ProgressKind, RoleKind};
 
 use super::page::Page;
+use crate::observation::counters::NodeCounters;
 use crate::observation::histogram::DURATION_BUCKETS;
 use crate::observation::status::NodeStatus;
 
@@ -14,11 +15,19 @@ impl Page<'_, '_> {
     /// Writes the metrics of a node.
     pub fn node(&mut self, status: &NodeStatus) -> fmt::Result {
         shared_with_etcd(self, status)?;
-        delays(self, status)?;
+        writes(self, &status.counters)?;
+        delays(self, &status.counters)?;
         state(self, status)?;
         membership(self, status)?;
-        counters(self, status)?;
-        snapshots(self, status)
+        counters(self, &status.counters)?;
+        snapshots(self, status)?;
+        snapshot_counters(self, &status.counters)
+    }
+
+    /// Writes only the counters and histograms of [`node`](Self::node): the metrics that can be summed over many groups.
+    pub fn node_counters(&mut self, counts: &NodeCounters) -> fmt::Result {
+        let parts = [leader_changes, writes, delays, counters, snapshot_counters];
+        parts.into_iter().try_for_each(|write| write(self, counts))
     }
 
     /// Writes what the transport reports: the expiry of the certificate, and the connected voters, from which monitors
@@ -46,11 +55,7 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
     page.gauge("etcd_server_is_leader", "1 if this node is the leader", is_leader)?;
     let is_learner = u64::from(raft.membership.learners.contains(&raft.node));
     page.gauge("etcd_server_is_learner", "1 if this node is a learner", is_learner)?;
-    page.counter(
-        "etcd_server_leader_changes_seen",
-        "Leader changes that this node has seen, including each time it found a leader after having none",
-        counters.leaders_seen,
-    )?;
+    leader_changes(page, counters)?;
     page.counter(
         "etcd_server_proposals_committed",
         "Index of the last committed entry",
@@ -66,7 +71,19 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
         "etcd_server_proposals_pending",
         "Proposals that are waiting for a response",
         pending as u64,
-    )?;
+    )
+}
+
+fn leader_changes(page: &mut Page<'_, '_>, counters: &NodeCounters) -> fmt::Result {
+    page.counter(
+        "etcd_server_leader_changes_seen",
+        "Leader changes that this node has seen, including each time it found a leader after having none",
+        counters.leaders_seen,
+    )
+}
+
+/// Metrics with etcd's names about writes.
+fn writes(page: &mut Page<'_, '_>, counters: &NodeCounters) -> fmt::Result {
     page.counter(
             "etcd_server_proposals_failed",
             "Proposals that failed, were cancelled or have an unknown outcome. Excludes busy refusals and redirects to the leader",
@@ -87,10 +104,9 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
 }
 
 /// Metrics with etcd's names about work that was late.
-fn delays(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+fn delays(page: &mut Page<'_, '_>, counters: &NodeCounters) -> fmt::Result {
     /// The bound of a bucket, and the nearest one to etcd's 100 ms.
     const SLOW: Duration = Duration::from_micros(102_400);
-    let counters = &status.counters;
     let quick_buckets = DURATION_BUCKETS.partition_point(|bound| *bound <= SLOW);
     page.counter(
         "etcd_server_slow_apply",
@@ -147,8 +163,7 @@ fn state(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
 }
 
 /// Counters of the node since its start.
-fn counters(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
-    let counters = &status.counters;
+fn counters(page: &mut Page<'_, '_>, counters: &NodeCounters) -> fmt::Result {
     for (name, help, value) in [
         ("raft_proposals", "Proposals accepted from callers", counters.proposals),
         (
@@ -239,7 +254,7 @@ fn is_not_admitted(status: &NodeStatus) -> bool {
 
 /// Compaction and snapshots.
 fn snapshots(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
-    let NodeStatus { raft, counters, snapshots, .. } = status;
+    let NodeStatus { raft, snapshots, .. } = status;
     let installing =
         raft.progress.values().filter(|progress| progress.kind == ProgressKind::Snapshot).count();
     let bytes: u64 = snapshots.iter().map(|snapshot| snapshot.size_bytes).sum();
@@ -266,6 +281,10 @@ fn snapshots(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
     ] {
         page.gauge(name, help, value)?;
     }
+    Ok(())
+}
+
+fn snapshot_counters(page: &mut Page<'_, '_>, counters: &NodeCounters) -> fmt::Result {
     for (name, help, value) in [
         ("raft_snapshots_taken", "Snapshots taken", counters.snapshots_taken),
         ("raft_snapshots_failed", "Snapshots that could not be taken", counters.snapshots_failed),

@@ -23,7 +23,8 @@ pub enum Health {
     /// [`storage_stall_timeout`](raft_core::Settings::storage_stall_timeout). A leader waits for
     /// [`response_time_max`](crate::NodeBuilder::response_time_max), and at least twice as long.
     Stalled,
-    /// It is about to stop: [`hand_over`](crate::NodeHandle::hand_over) was called. It accepts no transfer.
+    /// It is about to stop: [`hand_over`](crate::NodeHandle::hand_over) was called, or its host of many groups is draining.
+    /// It accepts no transfer.
     Leaving,
 }
 

@@ -1,0 +1,81 @@
+//! Gets the figures of a core out of its driver, on request.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use raft_core::{LogIndex, Node, Status};
+use tokio::sync::oneshot;
+
+use crate::unpoisoned::lock;
+
+/// Keeps the last sample of a group. It stays current until the next cycle, so an idle group is asked only once, and a
+/// busy group computes nothing between two reports.
+#[derive(Debug, Default)]
+pub(crate) struct Sampler {
+    is_current: AtomicBool,
+    is_requested: AtomicBool,
+    state: Mutex<Option<Box<State>>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    sample: Sample,
+    waiting: Option<oneshot::Sender<()>>,
+}
+
+/// The fields of a [`MemberReport`](crate::MemberReport) that only the core knows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sample {
+    pub(crate) commit_index: LogIndex,
+    pub(crate) log_bytes: u64,
+    pub(crate) apply_lag_entries: u64,
+    pub(crate) follower_lag_entries: Option<u64>,
+}
+
+impl Sampler {
+    /// Must end every cycle that has changed the core, or that the doorbell has caused.
+    pub(crate) fn on_cycle(&self, core: &Node) {
+        if !self.is_requested.load(Ordering::Acquire) {
+            return self.is_current.store(false, Ordering::Release);
+        }
+        let mut state = lock(&self.state);
+        let state = state.get_or_insert_default();
+        state.sample = Sample::of(&core.status());
+        self.is_requested.store(false, Ordering::Release);
+        self.is_current.store(true, Ordering::Release);
+        if let Some(waiting) = state.waiting.take() {
+            // The caller may have given up.
+            let _ = waiting.send(());
+        }
+    }
+
+    /// Has the next cycle take a sample, unless the last sample is current. It replaces an earlier request.
+    pub(crate) fn request(&self) -> Option<oneshot::Receiver<()>> {
+        if self.is_current.load(Ordering::Acquire) {
+            return None;
+        }
+        let ((waiting, taken), mut state) = (oneshot::channel(), lock(&self.state));
+        state.get_or_insert_default().waiting = Some(waiting);
+        self.is_requested.store(true, Ordering::Release);
+        Some(taken)
+    }
+
+    pub(crate) fn last(&self) -> Sample {
+        lock(&self.state).as_ref().map(|state| state.sample).unwrap_or_default()
+    }
+}
+
+impl Sample {
+    fn of(status: &Status) -> Self {
+        let lag = |ahead: LogIndex, behind: LogIndex| ahead.get().saturating_sub(behind.get());
+        let followers = status.progress.values().filter(|it| !it.is_removed);
+        Self {
+            commit_index: status.commit_index,
+            log_bytes: status.log_bytes,
+            apply_lag_entries: lag(status.commit_index_seen, status.applied_index),
+            follower_lag_entries: followers
+                .map(|it| lag(status.last_log.index, it.match_index))
+                .max(),
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The calls with which an operator drains, decommissions and observes a host.
+
+mod decommission;
+mod drain;
+mod report;
+mod unfinished;
+
+pub use decommission::Decommission;
+pub use unfinished::Unfinished;

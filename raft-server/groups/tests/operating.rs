@@ -1,0 +1,227 @@
+//! Drains, decommissions, the collection of removed members, and reports.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use raft_core::ports::PeerAddress;
+use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
+use raft_server_groups::watch::first_voter;
+use raft_server_groups::{Decommission, Finding, GroupHost, GroupHostBuilder, MemberReport, Start};
+use raft_transport_mem::Hub;
+
+use crate::cluster::{PATIENCE, builder, create, member, read, three_hosts, until, voters, write};
+use crate::machine::{Gate, Text};
+
+const GROUPS: u64 = 6;
+
+/// No election timeout expires during a test, so only transfers move leaders.
+fn patient(builder: GroupHostBuilder) -> GroupHostBuilder {
+    let mut settings = GroupHost::settings();
+    settings.election_timeout_min = PATIENCE;
+    builder.settings(settings).sleep_after(Duration::from_millis(50))
+}
+
+async fn lead(host: &GroupHost, group: u64) {
+    let member = member(host, group);
+    member.transfer_leadership_within(Some(member.identity().node), PATIENCE).await.unwrap();
+}
+
+async fn until_asleep(hosts: &[GroupHost]) {
+    until("all sleep", || hosts.iter().all(|it| it.status().asleep == it.status().groups)).await;
+}
+
+/// Host 4, which joins each group whose leader has added it.
+async fn spare_host(hub: &Hub, others: &[GroupHost]) -> GroupHost {
+    let host = builder(hub, 4).start().await.unwrap();
+    let (joining, runtime) = (host.clone(), tokio::runtime::Handle::current());
+    host.on_unknown_group(move |unknown| {
+        let host = joining.clone();
+        if unknown.is_from_leader {
+            runtime.spawn(async move {
+                host.create(unknown.group, Start::join(), Text::default()).await
+            });
+        }
+    });
+    let is_lost = |it: &Finding| matches!(it, Finding::PeerWithoutAddress(NodeId(4)));
+    until("it is connected", || !others.iter().any(|it| it.explain().findings.iter().any(is_lost)))
+        .await;
+    host
+}
+
+async fn assert_members(host: &GroupHost, group: u64, expected: &[u64]) {
+    read(host, group).await;
+    let membership = member(host, group).status().await.raft.membership;
+    let expected = voters(expected.iter().copied()).voters;
+    assert_eq!((&membership.voters, &membership.members()), (&expected, &expected), "{group}");
+}
+
+async fn report_of(host: &GroupHost, group: usize) -> MemberReport {
+    loop {
+        let member = host.report().await.groups.swap_remove(group).member.unwrap();
+        if member.is_current {
+            return member;
+        }
+    }
+}
+
+#[tokio::test]
+async fn drain_gives_sleeping_groups_to_their_preferred_leaders() {
+    let hosts = three_hosts(&Hub::new(), patient).await;
+    create(&hosts, 0..GROUPS).await;
+    join_all((0..GROUPS).map(|group| lead(&hosts[0], group))).await;
+    until_asleep(&hosts).await;
+    hosts[0].drain(PATIENCE).await.unwrap();
+    assert!(hosts[0].explain().findings.contains(&Finding::Draining(0)));
+    for group in 0..GROUPS {
+        write(&hosts[0], group, "a").await;
+        let preferred = first_voter(GroupId(group), &voters(2..=3), |_| true);
+        assert_eq!(member(&hosts[0], group).leadership().leader, preferred);
+    }
+    until_asleep(&hosts).await;
+}
+
+#[tokio::test]
+async fn drained_host_accepts_leaderships_only_after_it_is_resumed() {
+    let hosts = three_hosts(&Hub::new(), |it| it.sleep_after(Duration::from_millis(50))).await;
+    create(&hosts, 0..3 * GROUPS).await;
+    join_all((0..3 * GROUPS).map(|group| read(&hosts[0], group))).await;
+    hosts[0].drain(PATIENCE).await.unwrap();
+    read(&hosts[0], 0).await;
+    for host in &hosts[1..] {
+        assert!(member(host, 0).transfer_leadership(Some(NodeId(1))).await.is_err());
+    }
+    hosts[0].resume();
+    until("it leads again", || hosts[0].status().leading > 1).await;
+}
+
+#[tokio::test]
+async fn drain_names_the_group_whose_only_voter_it_is() {
+    let hosts = [builder(&Hub::new(), 1).start().await.unwrap()];
+    create(&hosts, 7..8).await;
+    write(&hosts[0], 7, "a").await;
+    let left = hosts[0].drain(Duration::ZERO).await.unwrap_err().to_string();
+    assert!(left.contains("group 7: this host is the only voter"), "{left}");
+    assert_eq!(write(&hosts[0], 7, "b").await, "ab");
+}
+
+#[tokio::test]
+async fn decommission_continues_from_every_step_and_the_members_are_collected() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |it| it.collect_removed(true)).await;
+    create(&hosts, 0..GROUPS).await;
+    join_all((0..GROUPS).map(|group| read(&hosts[0], group))).await;
+    let spare = spare_host(&hub, &hosts).await;
+    // An earlier attempt has added a learner to one group, and a voter to another.
+    let learner = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+    member(&hosts[1], 0).change_membership_within(learner, None, PATIENCE).await.unwrap();
+    member(&hosts[1], 1).add_member(PeerAddress::new(NodeId(4), ""), PATIENCE).await.unwrap();
+
+    let plan = Decommission::new(NodeId(1), 3).replacements([1, 2, 4, 9].map(NodeId));
+    hosts[0].decommission(&plan, PATIENCE).await.unwrap();
+    for group in 0..GROUPS {
+        assert_members(&hosts[1], group, &[2, 3, 4]).await;
+        read(&spare, group).await;
+    }
+    until("the members are collected", || hosts[0].groups().is_empty()).await;
+    assert_eq!(hosts[1].status().running as u64, GROUPS);
+    spare.shutdown().await;
+}
+
+#[tokio::test]
+async fn host_that_is_down_is_decommissioned_by_the_others_at_once() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |it| it).await;
+    create(&hosts, 0..GROUPS).await;
+    join_all((0..GROUPS).map(|group| read(&hosts[0], group))).await;
+    let spare = spare_host(&hub, &hosts).await;
+    hosts[0].shutdown().await;
+    let plan = Decommission::new(NodeId(1), 3).replacements([NodeId(4)]);
+    let outcomes = join_all(hosts[1..].iter().map(|it| it.decommission(&plan, PATIENCE))).await;
+    assert_eq!(outcomes, [Ok(()), Ok(())]);
+    join_all((0..GROUPS).map(|group| assert_members(&hosts[1], group, &[2, 3, 4]))).await;
+    assert!(!hosts[1].status().is_draining);
+    spare.shutdown().await;
+}
+
+#[tokio::test]
+async fn decommission_shrinks_a_group_only_to_the_stated_size() {
+    let hosts = three_hosts(&Hub::new(), |it| it).await;
+    create(&hosts, 0..1).await;
+    read(&hosts[0], 0).await;
+    for (size, reason) in
+        [(3, "name a replacement"), (1, "it has 3 voters"), (5, "it has 3 voters")]
+    {
+        let plan = Decommission::new(NodeId(1), size).replacements([NodeId(4)]);
+        let left = hosts[0].decommission(&plan, PATIENCE).await.unwrap_err().to_string();
+        assert!(left.contains(reason), "{left}");
+        assert_members(&hosts[1], 0, &[1, 2, 3]).await;
+    }
+    hosts[0].decommission(&Decommission::new(NodeId(1), 2), PATIENCE).await.unwrap();
+    assert_members(&hosts[1], 0, &[2, 3]).await;
+}
+
+#[tokio::test]
+async fn only_removed_members_are_collected_and_only_on_request() {
+    let hub = Hub::new();
+    let builders = [builder(&hub, 1), builder(&hub, 2).collect_removed(true), builder(&hub, 3)];
+    let hosts = join_all(builders.map(|it| async { it.start().await.unwrap() })).await;
+    create(&hosts, 0..3).await;
+    hosts[1].create(GroupId(9), Start::join(), Text::default()).await.unwrap();
+    // Two collections in a row take longer than host 1 would need for its member.
+    member(&hosts[2], 0).remove_member(NodeId(1), PATIENCE).await.unwrap();
+    until("it has proof", || member(&hosts[0], 0).history_now().removal.is_some()).await;
+    for group in 1..3 {
+        member(&hosts[2], group).remove_member(NodeId(2), PATIENCE).await.unwrap();
+        until("it is collected", || hosts[1].is_destroyed(GroupId(group))).await;
+    }
+    assert_eq!(hosts[1].groups(), [0, 9].map(GroupId));
+    assert_eq!(hosts[0].groups().len(), 3);
+    assert!(report_of(&hosts[0], 0).await.is_removed);
+}
+
+#[tokio::test]
+async fn report_has_load_and_size_and_wakes_no_group() {
+    let hosts = three_hosts(&Hub::new(), patient).await;
+    create(&hosts, 0..2).await;
+    join_all((0..2).map(|group| write(&hosts[0], group, "a"))).await;
+    until_asleep(&hosts).await;
+    let before = report_of(&hosts[0], 1).await;
+    write(&hosts[0], 1, "0123456789").await;
+    read(&hosts[0], 1).await;
+    until_asleep(&hosts).await;
+    let after = report_of(&hosts[0], 1).await;
+    assert!(after.is_asleep && after.log_bytes >= before.log_bytes + 10, "{after:?}");
+    assert!(after.applied_entries > before.applied_entries && after.reads > before.reads);
+}
+
+#[tokio::test]
+async fn report_has_the_lag_of_a_state_machine_and_of_a_follower() {
+    let (hosts, gate) = (three_hosts(&Hub::new(), patient).await, Gate::default());
+    for (host, machine) in hosts.iter().zip([Text::default(), Text::behind(&gate), Text::default()])
+    {
+        host.create(GroupId(0), Start::empty(voters(1..=3)), machine).await.unwrap();
+    }
+    lead(&hosts[0], 0).await;
+    until_asleep(&hosts).await;
+    hosts[2].shutdown().await;
+    gate.set_closed(true);
+    write(&hosts[0], 0, "a").await;
+    until("the state machine hangs", || gate.waiting() == 1).await;
+    let (leader, follower) = (report_of(&hosts[0], 0).await, report_of(&hosts[1], 0).await);
+    gate.set_closed(false);
+    assert_eq!((leader.apply_lag_entries, leader.follower_lag_entries), (0, Some(1)));
+    assert_eq!((follower.apply_lag_entries, follower.follower_lag_entries), (1, None));
+}
+
+#[tokio::test]
+async fn counters_of_a_host_do_not_fall_when_a_group_is_destroyed() {
+    let hosts = [builder(&Hub::new(), 1).start().await.unwrap()];
+    create(&hosts, 0..2).await;
+    join_all((0..2).map(|group| write(&hosts[0], group, "a"))).await;
+    let before = hosts[0].report().await.counters.proposals;
+    hosts[0].destroy(GroupId(0)).await.unwrap();
+    for further in 1..3 {
+        write(&hosts[0], 1, "b").await;
+        assert_eq!(hosts[0].report().await.counters.proposals, before + further);
+    }
+}
