@@ -235,7 +235,16 @@ impl GroupHost {
     /// Calls `callback` for messages of groups that this host does not have, about once in an election timeout for each.
     /// It runs on a thread of the transport, and must not block: send the group to a task, which decides whether to
     /// [`create`](Self::create) it. A callback that holds a `GroupHost` keeps the host from shutting down by a drop.
+    ///
+    /// A [draining](Self::drain) host does not report the groups that it has destroyed. A new leader also sends to the member
+    /// that was removed last, and a decommissioned host must not join again.
     pub fn on_unknown_group(&self, callback: impl Fn(UnknownGroup) + Send + Sync + 'static) {
+        let parts = Arc::downgrade(self.parts());
+        let callback = move |unknown: UnknownGroup| {
+            if !(unknown.was_destroyed && parts.upgrade().is_some_and(|it| it.is_draining())) {
+                callback(unknown);
+            }
+        };
         let earlier = lock(&self.parts().unknown.callback).replace(Arc::new(callback));
         drop(earlier);
     }

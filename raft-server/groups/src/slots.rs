@@ -39,6 +39,7 @@ pub(crate) struct SlotState {
     /// The peers of which the node knows that they refuse it.
     pub(crate) refused_by: Vec<NodeId>,
     pub(crate) membership: Option<Arc<Membership>>,
+    pub(crate) leader: Option<NodeId>,
     /// That of [`Signal::Offer`].
     pub(crate) offer: Option<(NodeId, SleepPoint)>,
     /// Those of [`Signal::Support`]: a leadership that is offered, and the members that are absent from an offer.

@@ -94,6 +94,19 @@ async fn member_of_one_group_does_not_reach_another() {
     assert_eq!(member(&host, 1).status().await.raft.term, Term(9));
 }
 
+/// A member that has missed the addition of its leader would hold up the group for ten election timeouts.
+#[tokio::test]
+async fn listed_host_reaches_a_member_unless_another_host_leads_it() {
+    let (host, wire) = host_on_a_wire().await;
+    host.set_peers([3, 4].map(|peer| PeerAddress::new(NodeId(peer), "")).into());
+    for (from, term, expected) in [(3, 9, 9), (3, 10, 10), (4, 11, 10)] {
+        let sent = heartbeat(0, from);
+        let rpc = Rpc::new(Term(term), sent.body().clone()).unwrap();
+        wire.inbox.get().unwrap().deliver(Message { rpc, ..sent });
+        assert_eq!(member(&host, 0).status().await.raft.term, Term(expected));
+    }
+}
+
 #[tokio::test]
 async fn snapshot_is_received_only_after_group_and_sender_are_checked() {
     let (_host, wire) = host_on_a_wire().await;
@@ -147,6 +160,18 @@ async fn messages_to_a_destroyed_member_are_not_reported_and_others_only_once() 
     assert_eq!(*reports.lock().unwrap(), [(7, false)]);
     inbox.deliver(heartbeat(0, 2));
     assert_eq!(*reports.lock().unwrap(), [(7, false), (0, true)]);
+}
+
+/// A new leader sends to the member that was removed last, without its incarnation.
+#[tokio::test]
+async fn draining_host_is_not_told_to_join_a_group_that_it_has_left() {
+    let (host, wire) = host_on_a_wire().await;
+    let (reported, reports) = std::sync::mpsc::channel();
+    host.on_unknown_group(move |it| reported.send(it.group.get()).unwrap());
+    host.drain(std::time::Duration::ZERO).await.unwrap();
+    host.destroy(GroupId(0)).await.unwrap();
+    wire.inbox.get().unwrap().deliver_all(vec![heartbeat(0, 2), heartbeat(7, 3)]);
+    assert_eq!(Vec::from_iter(reports.try_iter()), [7]);
 }
 
 #[tokio::test]

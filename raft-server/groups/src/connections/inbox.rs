@@ -97,7 +97,7 @@ impl Inbox for HostInbox {
             let is_member = pinned.is_some_and(|it| it <= Some(message.from_incarnation));
             is_member || state.accepts_outsiders
         };
-        if is_admitted {
+        if is_admitted || self.watcher.upgrade().is_some_and(|it| may_lead(&it, slot, from)) {
             inbox.snapshot_offered(from, offer)
         } else {
             refuse("the sender is no member of this group")
@@ -130,6 +130,7 @@ impl HostInbox {
             state.refused_by.retain(|&peer| peer != message.from);
             state.admits(message.from)
         };
+        let is_admitted = is_admitted || may_lead(watcher, &slot, message.from);
         let Some(inbox) = slot.inbox.get() else { return };
         let is_from_leader = matches!(message.body(), Body::AppendEntries(_))
             || Occasion::of(&message) == Some(Occasion::Leading);
@@ -208,6 +209,16 @@ impl HostInbox {
         (message.cluster, message.from, message.to)
             == (self.identity.cluster, from, self.identity.node)
     }
+}
+
+/// Whether an outsider may have been added while this member was away. Unlike the holder of an old certificate, a listed host
+/// need not wait for ten election timeouts. A member that follows another leader learns of the addition from that leader.
+fn may_lead(watcher: &Watcher, slot: &Slot, host: NodeId) -> bool {
+    let is_needed = {
+        let state = slot.state();
+        state.peer(host).is_none() && state.leader.is_none_or(|leader| leader == host)
+    };
+    is_needed && watcher.wires.listed_peers().contains(&host)
 }
 
 fn refuse(watcher: &Watcher, message: &Message, refusal: PeerRefusal) {

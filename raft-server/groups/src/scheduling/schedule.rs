@@ -430,6 +430,7 @@ impl GroupSchedule {
         let change = leads(leader).wrapping_sub(leads(self.leader));
         self.scheduler.leading.fetch_add(change, Ordering::Relaxed);
         self.leader = leader;
+        self.slot.state().leader = leader;
     }
 
     fn group(&self) -> GroupId {
