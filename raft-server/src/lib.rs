@@ -84,6 +84,10 @@ struct EmbeddingDoctests;
 #[doc = include_str!("../../docs/embedding/service.md")]
 struct ServiceDoctests;
 
+#[cfg(all(doctest, feature = "service"))]
+#[doc = include_str!("../../docs/embedding/operating-hosts.md")]
+struct HostDoctests;
+
 #[cfg(feature = "client")]
 pub mod kv;
 #[cfg(feature = "client")]

@@ -9,9 +9,9 @@ pub use raft_server_protocol::wire::Consistency;
 pub use {
     raft_server_operations::process::exit::{Exit, Failure},
     raft_server_operations::server::{Running, Surroundings},
-    raft_server_operations::{Service, Serving, config},
+    raft_server_operations::{HostPorts, OpenHostPorts, Service, Serving, config},
     raft_server_port::{Action, Port, PortConfig},
     raft_server_program::{
-        Invocation, Operations, main, run, verbs::ConnectionArgs, with_operations,
+        HostOperations, Invocation, Operations, main, run, verbs::ConnectionArgs, with_operations,
     },
 };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft_core::GroupId;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
@@ -38,6 +39,8 @@ pub struct ClientConfig {
     pub dial_timeout: Duration,
     /// What happens when the response to a write is lost.
     pub retry: Retry,
+    /// At hosts of many groups: the group that all requests concern. With it, the client refuses to use a single node.
+    pub group: Option<GroupId>,
 }
 
 /// What happens when the response to a write is lost.
@@ -65,6 +68,7 @@ impl ClientConfig {
             silence_timeout: Duration::from_millis(400),
             dial_timeout: Duration::from_secs(2),
             retry: Retry::default(),
+            group: None,
         }
     }
 

@@ -1,6 +1,8 @@
 //! Calls about the process of one node.
 
-use raft_server_protocol::wire::{Call, LogLevelChange, LogLevelReport, Reply};
+use std::time::Duration;
+
+use raft_server_protocol::wire::{Call, HostCall, LogLevelChange, LogLevelReport, Reply};
 
 use crate::error::Error;
 use crate::exchange::other_reply;
@@ -14,6 +16,22 @@ impl Client {
     /// When the node does not respond in time, or runs release 0.1.0.
     pub async fn overview(&self, endpoint: &str) -> Result<String, Error> {
         let reply = self.caller.reply_at(endpoint, &Call::Overview).await?;
+        let Reply::Overview(document) = reply else { return Err(other_reply(&reply)) };
+        Ok(document)
+    }
+
+    /// Makes a call about the host of many groups at an address, and returns its result as a JSON document.
+    ///
+    /// # Errors
+    /// When the host does not respond within `time_max`, or the client may not administer the cluster. Every call is safe
+    /// to repeat.
+    pub async fn call_host(
+        &self,
+        endpoint: &str,
+        call: HostCall,
+        time_max: Duration,
+    ) -> Result<String, Error> {
+        let (reply, _) = self.caller.replies_at(endpoint, &Call::Host(call), time_max).await?;
         let Reply::Overview(document) = reply else { return Err(other_reply(&reply)) };
         Ok(document)
     }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{ConnectError, Connection, ConnectionError, Endpoint, IdleTimeout, TransportConfig};
+use raft_core::GroupId;
 use raft_server_protocol::wire::{
-    ClientHello, Extensions, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate,
-    read_extensible, write_frame,
+    ClientHello, Extensions, FrameReader, GroupSelection, SUPPORTED_VERSIONS, ServerHello,
+    negotiate, read_extensible, write_frame,
 };
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, Names, PortWatch, Routes, UdpNetwork, mtu_discovery};
@@ -52,6 +53,7 @@ pub(crate) struct Dialler {
     client: quinn::ClientConfig,
     tls: TlsIdentity,
     hello: ClientHello,
+    group: Option<GroupId>,
     dial_timeout: Duration,
     silence_timeout: Duration,
     names: Names,
@@ -82,6 +84,7 @@ impl Dialler {
             client,
             tls: config.tls.clone(),
             hello: ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(cluster) },
+            group: config.group,
             dial_timeout: config.dial_timeout,
             silence_timeout: config.silence_timeout,
             connected: watch::Sender::new(()),
@@ -152,8 +155,12 @@ impl Dialler {
         let transient = |text: String| DialFault::Transient(text);
         let (mut send, mut receive) = connection.open_bi().await.map_err(fault)?;
         let mut out = Vec::new();
-        write_frame(&mut out, &(self.hello, Extensions::SUPPORTED, Extensions::SESSIONS))
-            .map_err(|error| transient(error.to_string()))?;
+        let hello = (self.hello, Extensions::SUPPORTED, Extensions::SESSIONS);
+        match self.group {
+            Some(group) => write_frame(&mut out, &(hello, GroupSelection::of(group))),
+            None => write_frame(&mut out, &hello),
+        }
+        .map_err(|error| transient(error.to_string()))?;
         send.write_all(&out).await.map_err(|error| transient(error.to_string()))?;
         let mut reader = FrameReader::default();
         let mut chunk = vec![0; 1024];
@@ -174,6 +181,12 @@ impl Dialler {
         if let Err(mismatch) = negotiate(&self.hello, &server_hello) {
             connection.close(CloseCode::Protocol.into(), mismatch.to_string().as_bytes());
             return Err(DialFault::Permanent(mismatch.to_string()));
+        }
+        // A single node ignores the selection, and would apply the requests to itself.
+        if Extensions::selected_group::<ServerHello>(&frame) != self.group {
+            let reason = "it is a single node, not a host of groups: check the endpoints";
+            connection.close(CloseCode::Protocol.into(), reason.as_bytes());
+            return Err(DialFault::Permanent(reason.to_owned()));
         }
         let port = PortWatch::new(&self.network, connection.remote_address()).with_routes(routes);
         let connection = NodeConnection::start(

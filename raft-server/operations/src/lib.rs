@@ -5,6 +5,7 @@
 pub mod certificates;
 pub mod config;
 pub mod data;
+mod host;
 pub mod http;
 pub mod overview;
 pub mod process;
@@ -13,4 +14,5 @@ mod service;
 pub mod telemetry;
 pub mod terminal;
 
+pub use host::{HostPorts, OpenHostPorts};
 pub use service::{Service, Serving};

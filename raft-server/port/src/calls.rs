@@ -49,7 +49,7 @@ pub trait CallHandler: Sync {
 
 /// Serves the calls of one connection.
 pub(crate) struct Calls<'a, H> {
-    admin: &'a Administration,
+    admin: Option<&'a Administration>,
     handler: &'a H,
     budget: &'a ConnectionBudget,
     reply_bytes: Arc<Budget>,
@@ -58,7 +58,7 @@ pub(crate) struct Calls<'a, H> {
 
 impl<'a, H: CallHandler> Calls<'a, H> {
     pub(crate) const fn new(
-        admin: &'a Administration,
+        admin: Option<&'a Administration>,
         handler: &'a H,
         budget: &'a ConnectionBudget,
         reply_bytes: Arc<Budget>,
@@ -83,15 +83,23 @@ impl<'a, H: CallHandler> Calls<'a, H> {
         let streams_max = self.streams_max.load(Ordering::Relaxed);
         let mut replies = Replies { stream: send, budget: &self.reply_bytes, streams_max };
         let served = async {
-            let (Ok(last) | Err(last)) = if call == Call::Overview {
+            let (Ok(last) | Err(last)) = if let Some(admin) = admin
+                && call == Call::Overview
+            {
                 Ok(admin.overview().await)
-            } else if let Call::LogLevel(change) = call {
+            } else if let Some(admin) = admin
+                && let Call::LogLevel(change) = call
+            {
                 let permit = |change| Ok((handler.permit("change the level of the log")?, change));
                 change.map(permit).transpose().map(|change| admin.log_level(change))
-            } else if let Call::ForceMembershipChange { change, if_version } = call {
+            } else if let Some(admin) = admin
+                && let Call::ForceMembershipChange { change, if_version } = call
+            {
                 let permit = handler.permit_now("change the members");
                 Ok(Box::pin(admin.force(change, if_version, permit)).await)
-            } else if let Call::Recording(moment) = call {
+            } else if let Some(admin) = admin
+                && let Call::Recording(moment) = call
+            {
                 let Err(denied) = handler.permit("read recordings") else {
                     return Box::pin(admin.send_recording(moment, &mut replies)).await.map(drop);
                 };

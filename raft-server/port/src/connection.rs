@@ -14,8 +14,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use quinn::{Connection, RecvStream, SendStream};
 use raft_server_protocol::wire::{
-    ClientHello, Extensions, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal,
-    Response, ResponseBody, negotiate, read_extensible, write_frame, write_response,
+    ClientHello, Extensions, FrameError, FrameReader, GroupSelection, HELLO_BYTES_MAX,
+    REQUEST_BYTES_MAX, Refusal, Response, ResponseBody, negotiate, read_extensible, write_frame,
+    write_response,
 };
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::PeerIdentity;
@@ -31,6 +32,7 @@ use super::incoming::Incoming;
 use super::streams;
 use crate::admin::Administration;
 use crate::budgets::{Charge, ConnectionBudget};
+use crate::subject::Selected;
 
 /// The most time that a write of responses may take.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,6 +40,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Responses are written once they have this many bytes, even if more are ready.
 const WRITE_BYTES: usize = 64 << 10;
+
+/// The stream on which the hellos were exchanged, and what the client supports.
+type Hello = (SendStream, RecvStream, FrameReader, Extensions);
 
 /// What a port serves: the requests of a state machine, and the rights of its clients.
 pub trait Application: Send + Sync {
@@ -52,10 +57,11 @@ pub struct Accepted<'a> {
     pub identity: &'a PeerIdentity,
     /// Where it comes from.
     pub address: std::net::SocketAddr,
+    pub(crate) selected: Selected,
     connection: &'a Connection,
     context: &'a Context,
     buffers: BufferSizes,
-    hello: (SendStream, RecvStream, FrameReader, Extensions),
+    hello: Hello,
     stop: watch::Receiver<bool>,
 }
 
@@ -72,7 +78,7 @@ pub(super) async fn serve(
         exchanged = timeout(HELLO_TIMEOUT, exchange_hellos(connection, context, buffers)) => exchanged,
         () = stop_requested(&mut stop) => return Ok(()),
     };
-    let hello = match exchanged {
+    let (hello, selected) = match exchanged {
         Ok(Ok(Some(exchanged))) => exchanged,
         // A client connects to several nodes, and ends once one of them has responded.
         Ok(Err(error)) if error.is_lost() => return Ok(()),
@@ -82,7 +88,7 @@ pub(super) async fn serve(
     };
     let address = connection.remote_address();
     application
-        .serve(Accepted { identity, address, connection, context, buffers, hello, stop })
+        .serve(Accepted { identity, address, selected, connection, context, buffers, hello, stop })
         .await
 }
 
@@ -97,18 +103,14 @@ impl Accepted<'_> {
         served: impl Requests,
         handler: &impl CallHandler,
     ) -> Result<(), ConnectionError> {
-        let Self { identity, connection, context, buffers, hello, mut stop, .. } = self;
+        let Self { identity, selected, connection, context, buffers, hello, mut stop, .. } = self;
         let ((send, receive, reader, extensions), name) = (hello, identity.to_string());
-        let calls = Calls::new(&context.admin, handler, budget, context.reply_bytes.of(&name));
+        let admin = selected.admin.as_deref();
+        let calls = Calls::new(admin, handler, budget, context.reply_bytes.of(&name));
         let stream_budget = context.streams.of(&name);
         let incoming = Incoming::new(receive, reader, budget.request_space());
-        let mut requests = RequestStream {
-            admin: &context.admin,
-            buffers,
-            send,
-            out: Vec::new(),
-            charges: Vec::new(),
-        };
+        let mut requests =
+            RequestStream { admin, buffers, send, out: Vec::new(), charges: Vec::new() };
         let served = tokio::select! {
             served = requests.run(InFlight::new(served), incoming, &mut stop) => served,
             error = streams::serve(connection, extensions.calls.then_some(&calls), &stream_budget) => Err(error),
@@ -132,7 +134,7 @@ async fn exchange_hellos(
     connection: &Connection,
     context: &Context,
     buffers: BufferSizes,
-) -> Result<Option<(SendStream, RecvStream, FrameReader, Extensions)>, ConnectionError> {
+) -> Result<Option<(Hello, Selected)>, ConnectionError> {
     let Ok((mut send, mut receive)) = connection.accept_bi().await else { return Ok(None) };
     let mut reader = FrameReader::default();
     reader.limit(HELLO_BYTES_MAX);
@@ -150,24 +152,32 @@ async fn exchange_hellos(
     let extensions = Extensions::after::<ClientHello>(&frame);
     let server_hello = context.server_hello(buffers.requests_max);
     let mut out = Vec::new();
-    match extensions {
-        Some(_) if Extensions::has_sessions::<ClientHello>(&frame) => {
+    let selected =
+        context.subject.select(Extensions::selected_group::<ClientHello>(&frame), &context.config);
+    match (extensions, selected.group.map(GroupSelection::of)) {
+        (_, Some(group)) => {
+            write_frame(
+                &mut out,
+                &(&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS, group),
+            )?;
+        }
+        (Some(_), None) if Extensions::has_sessions::<ClientHello>(&frame) => {
             write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS))?;
         }
-        Some(_) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
-        None => write_frame(&mut out, &server_hello)?,
+        (Some(_), None) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
+        (None, None) => write_frame(&mut out, &server_hello)?,
     }
     send.write_all(&out).await?;
     // The client finds the same mismatch in the hello of the node, if it reads that before the
     // close.
     negotiate(&client_hello, &server_hello)?;
     reader.limit(REQUEST_BYTES_MAX);
-    Ok(Some((send, receive, reader, extensions.unwrap_or_default())))
+    Ok(Some(((send, receive, reader, extensions.unwrap_or_default()), selected)))
 }
 
 /// The stream of requests after the hello exchange.
 struct RequestStream<'a> {
-    admin: &'a Administration,
+    admin: Option<&'a Administration>,
     buffers: BufferSizes,
     send: SendStream,
     out: Vec<u8>,
@@ -227,7 +237,7 @@ impl RequestStream<'_> {
     fn respond(&mut self, served: Served) -> Result<(), FrameError> {
         let Served { id, response: (body, charge), result, .. } = served;
         self.charges.extend(charge);
-        let leader = self.admin.other_leader();
+        let leader = self.admin.and_then(Administration::other_leader);
         let response = Response { id, body, leader };
         match write_response(&mut self.out, &response, &result) {
             Err(error @ FrameError::TooLarge { .. }) => {

@@ -11,8 +11,8 @@ use tracing::warn;
 
 use super::buffers::Buffers;
 use super::config::PortConfig;
-use crate::admin::Administration;
 use crate::budgets::ByIdentity;
+use crate::subject::Subject;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client_api::context";
@@ -26,7 +26,7 @@ const IDENTITY_REPLY_BYTES_MAX: usize = 256 << 20;
 #[derive(Debug)]
 pub(super) struct Context {
     pub(super) config: PortConfig,
-    pub(super) admin: Arc<Administration>,
+    pub(super) subject: Subject,
     /// What the calls of each identity may hold.
     pub(super) streams: ByIdentity,
     pub(super) reply_bytes: ByIdentity,
@@ -46,10 +46,10 @@ pub(super) struct ConnectionSlot(Arc<Context>);
 
 impl Context {
     /// Must be called in the runtime that serves established connections.
-    pub(super) fn new(admin: Arc<Administration>, buffers: Buffers) -> Self {
+    pub(super) fn new(config: PortConfig, subject: Subject, buffers: Buffers) -> Self {
         Self {
-            config: admin.config.clone(),
-            admin,
+            config,
+            subject,
             streams: ByIdentity::new(IDENTITY_STREAMS_MAX),
             reply_bytes: ByIdentity::new(IDENTITY_REPLY_BYTES_MAX),
             buffers,
@@ -67,7 +67,7 @@ impl Context {
             cluster: self.config.cluster,
             node: self.config.node,
             in_flight_max,
-            members: self.admin.members.client_addresses(),
+            members: self.subject.client_addresses(),
         }
     }
 

@@ -21,6 +21,7 @@ use super::error::ClientApiError;
 use crate::admin::Administration;
 use crate::config::PortConfig;
 use crate::connection::Application;
+use crate::subject::Subject;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client_api::listener";
@@ -65,6 +66,16 @@ impl Port {
         config: &PortConfig,
         start_application: impl FnOnce() -> (Arc<Administration>, Arc<dyn Application>, T),
     ) -> Result<(Self, T), ClientApiError> {
+        Self::start_for(config, || {
+            let (admin, application, started) = start_application();
+            (Subject::Node(admin), application, started)
+        })
+    }
+
+    pub(crate) fn start_for<T>(
+        config: &PortConfig,
+        start_application: impl FnOnce() -> (Subject, Arc<dyn Application>, T),
+    ) -> Result<(Self, T), ClientApiError> {
         let mut server = tls::server_config(&config.tls, Protocol::Client)?;
         server
             .max_incoming(INCOMING_MAX)
@@ -86,14 +97,21 @@ impl Port {
         let endpoint = endpoint.transpose().map_err(listen)?;
         let address =
             endpoint.as_ref().map_or(Ok(config.listen), Endpoint::local_addr).map_err(listen)?;
-        let (admin, application, started) = start_application();
-        let node = &admin.node;
+        let (subject, application, started) = start_application();
         let (stopping, stop) = watch::channel(false);
-        let space_watch = config.space.clone().map(|space| {
-            tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
-        });
-        node.add_insight(Arc::new(if config.is_open { Advice::Native } else { Advice::Etcd }));
-        let context = Arc::new(Context::new(admin, buffers));
+        let mut space_watch = None;
+        if let Subject::Node(admin) = &subject {
+            space_watch = config.space.clone().map(|space| {
+                tokio::spawn(redirect_while_short_of_space(space, admin.node.clone()))
+                    .abort_handle()
+            });
+            admin.node.add_insight(Arc::new(if config.is_open {
+                Advice::Native
+            } else {
+                Advice::Etcd
+            }));
+        }
+        let context = Arc::new(Context::new(config.clone(), subject, buffers));
         if let Some(endpoint) = &endpoint {
             handshakes.spawn_handshake(accept(
                 endpoint.clone(),
@@ -125,7 +143,7 @@ impl Port {
         let _ = self.stopping.send(true);
         let drained = tokio::time::timeout(grace, async {
             self.stopping.closed().await;
-            let saves = &self.context.admin.saves;
+            let saves = self.context.subject.saves();
             saves.end();
             saves.ended().await;
             if let Some(endpoint) = &self.endpoint {
@@ -142,7 +160,7 @@ impl Port {
         if let Some(endpoint) = &self.endpoint {
             endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
         }
-        self.context.admin.saves.end();
+        self.context.subject.saves().end();
         if let Some(space_watch) = &self.space_watch {
             space_watch.abort();
         }

@@ -33,6 +33,7 @@ use crate::error::{ClientApiError, ConnectionError};
 use crate::in_flight::{ChargedResponse, Requests, Served};
 use crate::listener::Port;
 use crate::monitor::ClientApiMonitor;
+use crate::rights::check_right;
 
 /// The size of an answer is not known before it exists. So few are computed at a time: by a node, and for a connection.
 const QUERIES_MAX: usize = 64;
@@ -266,17 +267,10 @@ impl<M: RequestTypes> Client<'_, M> {
         has_it: fn(&Role) -> bool,
         of_program: impl FnOnce(&Self) -> Result<(), BoxError>,
     ) -> Result<(), Refusal> {
-        let (name, roles) = (&self.name, &self.port.roles);
-        let verdict = if roles.is_empty()
-            || roles.iter().any(|it| has_it(it) && it.applies_to(name))
-        {
-            catch_unwind(AssertUnwindSafe(|| of_program(self)))
-                .unwrap_or_else(|_| Err("the check of the request has panicked".into()))
-        } else {
-            let remedy = "grant it in [[roles]] of the configuration of every node";
-            Err(format!("permission denied: client `{name}` lacks the right `{right}`; {remedy}")
-                .into())
-        };
+        let remedy = "grant it in [[roles]] of the configuration of every node";
+        check_right(&self.port.roles, &self.name, right, has_it, remedy)?;
+        let verdict = catch_unwind(AssertUnwindSafe(|| of_program(self)))
+            .unwrap_or_else(|_| Err("the check of the request has panicked".into()));
         verdict.map_err(|reason| Refusal::Invalid { reason: reason.to_string() })
     }
 

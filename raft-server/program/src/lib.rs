@@ -14,6 +14,7 @@ pub mod config_args;
 mod data_dir_args;
 mod dev;
 pub mod duration_args;
+mod host_operations;
 mod init;
 mod log;
 mod manual_pages;
@@ -32,6 +33,7 @@ pub mod variables;
 pub mod verbs;
 
 pub use client_file::ClientFileError;
+pub use host_operations::HostOperations;
 pub use operation::{Invocation, Operation, main};
 pub use product::{CheckFiles, Product};
 pub use sourced::Sourced;

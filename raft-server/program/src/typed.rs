@@ -144,7 +144,7 @@ impl ConnectionArgs {
 }
 
 /// With the name of this program, and without what only the key-value server has.
-fn adapted(command: Command) -> Command {
+pub(crate) fn adapted(command: Command) -> Command {
     let flag = |mut arg: Arg| {
         let (id, variable) = (arg.get_id().as_str(), arg.get_env().unwrap_or_default());
         let is_setting = variable.to_string_lossy().starts_with("RAFT_SERVER_");

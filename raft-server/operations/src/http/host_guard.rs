@@ -29,6 +29,10 @@ impl HostGuard {
         Self { addresses, certificate }
     }
 
+    pub(crate) const fn of_addresses(addresses: Vec<String>, certificate: TlsIdentity) -> Self {
+        Self { addresses, certificate }
+    }
+
     /// The same pages, which refuse requests for other hosts.
     pub(super) fn protect(self, pages: Router) -> Router {
         pages.layer(middleware::from_fn_with_state(Arc::new(self), refuse_other_hosts))

@@ -22,10 +22,15 @@ mod started;
 mod status;
 mod watched;
 
+pub(crate) use dashboard::{Surveyed, router as dashboard_router};
 pub(crate) use host_guard::HostGuard;
+pub(crate) use metrics::Process;
 pub use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
-pub(crate) use node_overview::node_overview;
+pub(crate) use node_overview::{histogram, node_overview};
 pub use pages::router;
+pub(crate) use pages::{
+    index, json_response, metrics_response, only_probes, probe_response, probe_routes,
+};
 pub(crate) use recorder::record_history;
 pub(crate) use round_trips::RoundTrips;
 pub(crate) use serve::HttpPort;

@@ -55,6 +55,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         reads: services.reads,
         write_times: Some(histogram(&counters.proposal_time, &counters.long_proposals)),
         sync_times: Some(histogram(&counters.persist_time, &counters.long_persists)),
+        host: None,
         store: services.store,
         services: services.services,
         disk: Some(Disk { free_bytes, reserve_bytes, is_low: level != SpaceLevel::Ample }),
@@ -126,7 +127,7 @@ fn follower((node, progress): (&NodeId, &ProgressStatus), peers: &[PeerStatus]) 
 }
 
 /// The long durations take the place of the last bucket.
-fn histogram(times: &DurationHistogram, long: &LongDurations) -> Histogram {
+pub(crate) fn histogram(times: &DurationHistogram, long: &LongDurations) -> Histogram {
     let microseconds = |bound: &Duration| u64::try_from(bound.as_micros()).unwrap_or(u64::MAX);
     let bounds = DURATION_BUCKETS.iter().chain(&LONG_DURATION_BUCKETS);
     let short = times.buckets.iter().take(DURATION_BUCKETS.len());

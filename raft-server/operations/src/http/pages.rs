@@ -6,8 +6,8 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use axum::routing::get;
-use raft_server_port::probes::Probe;
+use axum::routing::{MethodRouter, get};
+use raft_server_port::probes::{Check, Probe};
 use raft_server_protocol::program_name::PROGRAM;
 use serde::Serialize;
 
@@ -17,7 +17,7 @@ use crate::terminal::printable::{printable, printable_json, printable_lines};
 
 /// The router of all pages.
 pub fn router(started: StartedNode) -> Router {
-    probe_routes()
+    probe_routes(&get(probe_page))
         .route("/", get(index))
         .route("/metrics", get(metrics_page))
         .route("/v1/status", get(status_page))
@@ -37,11 +37,16 @@ pub fn router(started: StartedNode) -> Router {
 
 /// The router of connections for probes alone.
 pub(super) fn probes(started: StartedNode) -> Router {
-    probe_routes().fallback(|| async { unavailable(OCCUPIED) }).with_state(started)
+    only_probes(probe_routes(&get(probe_page)).with_state(started))
+}
+
+/// Explains why these routes have no other pages.
+pub(crate) fn only_probes(probes: Router) -> Router {
+    probes.fallback(|| async { unavailable(OCCUPIED) })
 }
 
 /// A list of pages for programs. Browsers are led to the dashboard.
-async fn index(headers: HeaderMap) -> impl IntoResponse {
+pub(crate) async fn index(headers: HeaderMap) -> impl IntoResponse {
     let accepted = headers.get(header::ACCEPT).and_then(|types| types.to_str().ok());
     let response = if accepted.is_some_and(|types| types.contains("text/html")) {
         // Relative, because a proxy may serve the port under a path.
@@ -53,22 +58,32 @@ async fn index(headers: HeaderMap) -> impl IntoResponse {
     ([(header::VARY, "accept")], response)
 }
 
-fn probe_routes() -> Router<StartedNode> {
+pub(crate) fn probe_routes<S: Clone + Send + Sync + 'static>(page: &MethodRouter<S>) -> Router<S> {
     let paths = ["/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"];
-    paths.into_iter().fold(Router::new(), |router, path| router.route(path, get(probe_page)))
+    paths.into_iter().fold(Router::new(), |router, path| router.route(path, page.clone()))
 }
 
 async fn probe_page(State(started): State<StartedNode>, uri: Uri) -> Response {
     let watched = started.get();
     let is_strict = watched.is_some_and(|it| it.about.is_readiness_strict);
+    probe_response(&uri, is_strict, |check, is_strict| probe::check(watched, check, is_strict))
+        .await
+}
+
+/// Runs the checks of the probe at this address.
+pub(crate) async fn probe_response<F: Future<Output = Result<(), String>>>(
+    uri: &Uri,
+    is_strict: bool,
+    verdict_of: impl Fn(Check, bool) -> F,
+) -> Response {
     let Some(probe) = Probe::of(uri.path(), uri.query().unwrap_or_default(), is_strict) else {
         return (StatusCode::NOT_FOUND, "no such check; /readyz?verbose lists them\n")
             .into_response();
     };
     let is_strict = probe.is_strict();
-    let run = move |check| async move {
-        let verdict = probe::check(watched, check, is_strict).await;
-        verdict.map_err(|reason| printable(&reason).to_string())
+    let run = |check| {
+        let verdict = verdict_of(check, is_strict);
+        async move { verdict.await.map_err(|reason| printable(&reason).to_string()) }
     };
     match probe.respond(run).await {
         Ok(text) => (StatusCode::OK, text).into_response(),
@@ -82,7 +97,11 @@ fn unavailable(reason: &str) -> Response {
 
 async fn metrics_page(State(started): State<StartedNode>) -> Response {
     let Some(watched) = started.get() else { return unavailable(STARTING) };
-    match metrics::page(watched).await {
+    metrics_response(metrics::page(watched).await)
+}
+
+pub(crate) fn metrics_response(text: Result<String, std::fmt::Error>) -> Response {
+    match text {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(std::fmt::Error) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
@@ -112,7 +131,7 @@ async fn explain_json(State(started): State<StartedNode>) -> Response {
     }
 }
 
-fn json_response(value: &impl Serialize) -> Response {
+pub(crate) fn json_response(value: &impl Serialize) -> Response {
     match serde_json::to_string(value) {
         Ok(json) => {
             let json = printable_json(&json).into_owned();

@@ -94,7 +94,16 @@ impl HttpPort {
 
     /// Serves until the task is dropped. Without a guard, a request may name any host.
     pub(crate) async fn serve(self, started: StartedNode, guard: Option<HostGuard>) {
-        let (mut pages, probes) = (router(Arc::clone(&started)), probes(started));
+        self.serve_routes(router(Arc::clone(&started)), probes(started), guard).await;
+    }
+
+    /// The same with these pages. Further connections get only the `probes`.
+    pub(crate) async fn serve_routes(
+        self,
+        mut pages: Router,
+        probes: Router,
+        guard: Option<HostGuard>,
+    ) {
         if let Some(guard) = guard {
             pages = guard.protect(pages);
         }

@@ -33,10 +33,36 @@ type Row =
 impl ChartPoint {
     /// The last points of a cluster, the oldest first, from those of its members.
     pub(super) fn of_cluster(of_members: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        Self::merged(of_members, Self::combined)
+    }
+
+    /// The same from the points of hosts. Each host counts only the writes of its callers.
+    pub(super) fn of_hosts(points: Vec<Self>) -> Vec<Self> {
+        Self::merged(points, |one, other| {
+            let both = || [one, other].into_iter();
+            let lags = both().filter_map(|it| it.lag_entries);
+            Self {
+                writes_per_second: both()
+                    .filter_map(|it| it.writes_per_second)
+                    .reduce(|sum, it| sum + it),
+                sync_milliseconds: both()
+                    .filter_map(|it| it.sync_milliseconds)
+                    .max_by(|left, right| left[0].total_cmp(&right[0])),
+                lag_entries: lags
+                    .reduce(|left, right| [left[0].max(right[0]), left[1].min(right[1])]),
+                ..one.combined(other)
+            }
+        })
+    }
+
+    fn merged(
+        of_members: impl IntoIterator<Item = Self>,
+        combine: fn(Self, Self) -> Self,
+    ) -> Vec<Self> {
         let mut by_time = BTreeMap::<i64, Self>::new();
         for point in of_members {
             let entry = by_time.entry(point.unix_seconds);
-            entry.and_modify(|known| *known = known.combined(point)).or_insert(point);
+            entry.and_modify(|known| *known = combine(*known, point)).or_insert(point);
         }
         let earlier = by_time.len().saturating_sub(POINTS_MAX);
         by_time.into_values().skip(earlier).collect()

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use raft_server_protocol::wire::GroupOrder;
 use serde::Serialize;
 
 use super::chart_point::ChartPoint;
 use super::figures::Percentiles;
+use super::host::{GroupOverview, NOTABLE_MAX};
 use super::member::MemberOverview;
 use super::node::ProtocolEvent;
 use super::verdict::Verdict;
@@ -37,6 +39,9 @@ pub struct ClusterOverview {
     /// The watches of all members.
     pub watches: Option<u64>,
     pub members: Vec<MemberOverview>,
+    /// If the members are hosts of many groups: the groups with a problem, and the busiest groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<GroupOverview>>,
     /// The last events of all members, the oldest first, by the clock of the one who asked.
     pub events: Vec<ProtocolEvent>,
     /// The figures of the last hour, the oldest first, if a node has asked.
@@ -87,7 +92,27 @@ impl ClusterOverview {
                 .reduce(u64::saturating_add),
             members,
             events,
+            groups: None,
             history: Vec::new(),
+        }
+    }
+
+    /// Replaces what assumes one leader and one log. The time of a sync is that of the slowest host.
+    pub(super) fn of_hosts(self) -> Self {
+        let figures = || self.members.iter().map(|member| &member.figures);
+        let notable =
+            self.members.iter().filter_map(MemberOverview::host).flat_map(|it| &it.notable);
+        let sync_times = figures().filter_map(|it| it.sync_time);
+        Self {
+            verdict: Verdict::of_hosts(&self.members),
+            term: None,
+            writes_per_second: figures()
+                .filter_map(|it| it.commits_per_second)
+                .reduce(|sum, it| sum + it),
+            sync_time: sync_times
+                .max_by(|one, other| one.p99_milliseconds.total_cmp(&other.p99_milliseconds)),
+            groups: Some(GroupOverview::first(notable, GroupOrder::Load, NOTABLE_MAX)),
+            ..self
         }
     }
 }

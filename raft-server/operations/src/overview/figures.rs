@@ -30,6 +30,12 @@ impl Figures {
     pub(super) fn between(earlier: &NodeOverview, later: &NodeOverview, elapsed: Duration) -> Self {
         let has_restarted = later.uptime_seconds < earlier.uptime_seconds
             || later.uptime_seconds.is_some_and(|uptime| uptime < elapsed.as_secs());
+        let elapsed =
+            earlier.host.as_ref().zip(later.host.as_ref()).map_or(elapsed, |(earlier, later)| {
+                Duration::from_millis(
+                    later.counted_at_milliseconds.saturating_sub(earlier.counted_at_milliseconds),
+                )
+            });
         if has_restarted || elapsed.is_zero() {
             return Self::default();
         }
@@ -39,8 +45,11 @@ impl Figures {
         let added = |earlier: &Option<Histogram>, later: &Option<Histogram>| {
             combined(later.as_ref()?, earlier.as_ref()?, u64::checked_sub)
         };
+        let commits = |it: &NodeOverview| {
+            Some(it.host.as_ref().map_or(it.log.commit_index, |host| host.writes))
+        };
         Self {
-            commits_per_second: rate(Some(earlier.log.commit_index), Some(later.log.commit_index)),
+            commits_per_second: rate(commits(earlier), commits(later)),
             reads_per_second: rate(earlier.reads, later.reads),
             write_times: added(&earlier.write_times, &later.write_times),
             sync_time: Percentiles::of(&added(&earlier.sync_times, &later.sync_times)),

@@ -69,14 +69,18 @@ fn point_between(earlier: &NodeOverview, later: &NodeOverview, elapsed: Duration
     // A new leader knows nothing of a follower until it acknowledges an entry.
     let known = later.followers.iter().filter(|it| it.node != later.node && it.match_index > 0);
     let lags = known.map(|follower| later.log.last_index.saturating_sub(follower.match_index));
+    let lag_entries = lags.clone().max().zip(lags.min()).map(|(most, least)| [most, least]);
     ChartPoint {
         unix_seconds: time_of(later),
         is_of_leader: later.leads(),
         writes_per_second: figures.commits_per_second,
         reads_per_second: figures.reads_per_second,
         write_milliseconds: Percentiles::of(&figures.write_times).map(pair),
-        sync_milliseconds: figures.sync_time.filter(|_| later.leads()).map(pair),
-        lag_entries: lags.clone().max().zip(lags.min()).map(|(most, least)| [most, least]),
+        sync_milliseconds: figures
+            .sync_time
+            .filter(|_| later.leads() || later.host.is_some())
+            .map(pair),
+        lag_entries: later.host.as_ref().map_or(lag_entries, |host| host.lag_entries),
     }
 }
 

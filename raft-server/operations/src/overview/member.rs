@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::figures::Figures;
+use super::host::HostFigures;
 use super::node::{ListedMember, NodeOverview, Transfer};
 
 /// One member, whether it responds or not.
@@ -30,6 +31,11 @@ pub struct MemberOverview {
 }
 
 impl MemberOverview {
+    /// Its groups, if it is a host and responds.
+    pub fn host(&self) -> Option<&HostFigures> {
+        self.overview.as_ref()?.host.as_ref()
+    }
+
     /// Adds what the leader knows of this member.
     pub(super) fn compare_with(&mut self, leader: Option<&NodeOverview>) {
         let node = self.listed.node;

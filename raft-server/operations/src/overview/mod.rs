@@ -10,6 +10,7 @@ mod cluster;
 mod event_ring;
 mod figures;
 mod history;
+mod host;
 mod member;
 mod node;
 mod observed;
@@ -23,6 +24,8 @@ pub use cluster::ClusterOverview;
 pub(crate) use event_ring::EventRing;
 pub use figures::{Figures, Percentiles};
 pub(crate) use history::History;
+pub(crate) use host::NOTABLE_MAX;
+pub use host::{GroupOverview, HostFigures, HostOutcome};
 pub use member::MemberOverview;
 pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,

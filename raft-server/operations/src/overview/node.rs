@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::chart_point::ChartPoint;
+use super::host::HostFigures;
 
 /// The state of one node at one moment.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -45,6 +46,9 @@ pub struct NodeOverview {
     pub services: Option<Services>,
     pub store: Option<Store>,
     pub disk: Option<Disk>,
+    /// Set by a host of many groups. Its members are the hosts, and it has no term, leader or indexes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<HostFigures>,
     /// Negative once the certificate has expired.
     pub certificate_seconds_left: Option<i64>,
     /// Whether the node warns of the expiry.

@@ -87,6 +87,12 @@ impl Survey {
         }
         let now = unix_microseconds(SystemTime::now());
         let overview = ClusterOverview::new(seen_from, now, members, events);
+        if overview.members.iter().any(|member| member.host().is_some()) {
+            return ClusterOverview {
+                history: ChartPoint::of_hosts(points),
+                ..overview.of_hosts()
+            };
+        }
         ClusterOverview { history: ChartPoint::of_cluster(points), ..overview }
     }
 
@@ -145,7 +151,7 @@ impl Survey {
     }
 
     /// An endpoint at which the member has responded is preferred: its own address may be in another network.
-    fn address_of(&self, member: &ListedMember) -> String {
+    pub fn address_of(&self, member: &ListedMember) -> String {
         let is_member = |address: &&str| {
             let last = self.sources.get(*address).and_then(Source::last);
             last.is_some_and(|overview| overview.node == member.node)

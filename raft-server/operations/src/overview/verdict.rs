@@ -89,6 +89,43 @@ impl Verdict {
         };
         verdict(Level::Healthy, format!("node {leader} leads and every member responds; {spare}"))
     }
+
+    /// The verdict on hosts of many groups, of which at least one responds.
+    pub(super) fn of_hosts(members: &[MemberOverview]) -> Self {
+        let hosts = || members.iter().filter_map(MemberOverview::host);
+        let led = hosts().map(|host| host.leading).fold(0, u64::saturating_add);
+        let troubles = members.iter().filter_map(|it| trouble(it).or_else(|| trouble_of_host(it)));
+        let reasons: Vec<_> = silent(members).into_iter().chain(troubles).take(2).collect();
+        if reasons.is_empty() {
+            let text = format!("every host responds; groups with a leader: {led}");
+            return Self { level: Level::Healthy, text };
+        }
+        let serves =
+            hosts().any(|it| it.running > it.leaderless) || hosts().all(|it| it.groups == 0);
+        Self {
+            level: if serves { Level::Degraded } else { Level::Unavailable },
+            text: reasons.join("; "),
+        }
+    }
+}
+
+fn trouble_of_host(member: &MemberOverview) -> Option<String> {
+    let (node, host) = (member.listed.node, member.host()?);
+    let stopped = host.groups.saturating_sub(host.running);
+    Some(if host.leaderless > 0 {
+        format!("node {node} knows no leader in {} of its groups", host.leaderless)
+    } else if stopped > 0 {
+        format!("node {node} does not run {stopped} of its groups")
+    } else if host.under_replicated > 0 {
+        format!(
+            "node {node} misses a voter in {} of the groups that it leads",
+            host.under_replicated
+        )
+    } else if host.is_draining {
+        format!("node {node} accepts no leadership until it is resumed")
+    } else {
+        return None;
+    })
 }
 
 /// Names the members that do not respond, if there are any.

@@ -3,6 +3,7 @@
 
 mod expiries;
 mod explanation;
+mod hosts;
 mod json;
 mod log_level;
 mod printer;

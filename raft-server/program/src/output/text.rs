@@ -131,6 +131,10 @@ pub(super) fn membership(report: &MembershipReport) -> String {
     format!("version {}{state}\n{}", report.version, table(&head, rows))
 }
 
+pub(super) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 /// Columns as wide as their widest cell, with two blanks between them and none at a line's end. The cells
 /// may contain text of others.
 pub fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {

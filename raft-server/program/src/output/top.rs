@@ -8,10 +8,11 @@ use raft_server_operations::overview::{
 };
 use raft_server_operations::terminal::printable::printable;
 
+use super::hosts::{groups_table, hosts_table};
 use super::printer::{Format, Printer};
 use super::screen::ScreenSize;
 use super::stdout::{json_line, write};
-use super::text::{size, table};
+use super::text::{or_dash, size, table};
 
 /// The columns of the members. Those at the end are left out where the terminal is narrow.
 const HEAD: [&str; 15] = [
@@ -42,23 +43,33 @@ pub(crate) fn top_frame(
     if cluster.members.is_empty() {
         return failures.iter().fold(text, |text, failure| text + &printable(failure) + "\n");
     }
+    let services = match cluster.groups {
+        Some(_) => String::new(),
+        None => {
+            format!("   leases {}   watches {}", or_dash(cluster.leases), or_dash(cluster.watches))
+        }
+    };
     let _ = writeln!(
         text,
-        "writes/s {}   reads/s {}   leases {}   watches {}\nwrite {}   sync {}\n",
+        "writes/s {}   reads/s {}{services}\nwrite {}   sync {}\n",
         or_dash(cluster.writes_per_second.map(f64::round)),
         or_dash(cluster.reads_per_second.map(f64::round)),
-        or_dash(cluster.leases),
-        or_dash(cluster.watches),
         percentiles(cluster.write_time),
         percentiles(cluster.sync_time),
     );
-    text += &members(&cluster.members, screen.map_or(usize::MAX, |screen| screen.columns));
+    text += &match cluster.groups {
+        Some(_) => hosts_table(&cluster.members),
+        None => members(&cluster.members, screen.map_or(usize::MAX, |screen| screen.columns)),
+    };
     // The leader knows most, and the screen may end early.
     let mut by_interest: Vec<_> = cluster.members.iter().collect();
     by_interest.sort_by_key(|member| Some(member.listed.node) != cluster.leader);
     let notes: Vec<_> = by_interest.into_iter().flat_map(notes).collect();
     if !notes.is_empty() {
         text = notes.iter().fold(text + "\n", |text, note| text + &printable(note) + "\n");
+    }
+    if let Some(groups) = &cluster.groups {
+        return text + "\n" + &groups_table(groups);
     }
     let used = text.lines().count() + 2;
     let room = screen.map_or(EVENTS_PRINTED, |screen| screen.rows.saturating_sub(used));
@@ -144,10 +155,6 @@ fn percentiles(times: Option<Percentiles>) -> String {
 fn milliseconds(time: f64) -> String {
     let decimals = usize::from(time < 100.0) + usize::from(time < 1.0);
     format!("{time:.decimals$}ms")
-}
-
-fn or_dash(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use crate::output::Format;
 #[derive(Args, Debug)]
 pub(crate) struct AdminArgs {
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub(super) cluster: ClusterArgs,
     #[command(flatten)]
     login: LoginArgs,
 }

@@ -63,7 +63,8 @@ pub(crate) async fn backup(args: BackupArgs, etcd: OpenEtcd) -> Result<Ended, Ve
 async fn backup_once(args: &BackupArgs, etcd: OpenEtcd) -> Result<Ended, VerbError> {
     let download = begin(&args.cluster, etcd).await?;
     let last = download.last();
-    let file = args.directory.join(format!("raft-{}-{}.snapshot", last.index, last.term));
+    let group = super::clients::GROUP.get().map(|it| format!("group-{it}-")).unwrap_or_default();
+    let file = args.directory.join(format!("raft-{group}{}-{}.snapshot", last.index, last.term));
     if file.exists() {
         compare(download, &file, &args.cluster).await
     } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use raft_server_operations::overview::{ClusterOverview, Survey};
+use raft_server_operations::overview::{ClusterOverview, Level, Survey};
 use raft_server_operations::process::signals::Signals;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
@@ -16,12 +16,12 @@ use crate::output::{Format, Printer, Screen, top_frame};
 pub(crate) struct TopArgs {
     /// Time between two refreshes, which rates and percentiles cover: seconds, or a time such as 500ms
     #[arg(long, value_name = "TIME", default_value = "1", value_parser = status_watch::interval)]
-    interval: Duration,
+    pub(super) interval: Duration,
     /// Measure for one interval, print the result and end; the default unless stdout is a terminal
     #[arg(long)]
-    once: bool,
+    pub(super) once: bool,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub(super) cluster: ClusterArgs,
 }
 
 pub(crate) async fn run(args: TopArgs) -> Result<Ended, VerbError> {
@@ -48,6 +48,9 @@ async fn once(mut survey: Survey, time: Duration, printer: Printer) -> Result<En
     printer.top(&overview, &failures(&survey, &overview)).map_err(VerbError::Print)?;
     match overview.leader {
         Some(_) => Ok(Ended::Done),
+        None if overview.groups.is_some() && overview.verdict.level != Level::Unavailable => {
+            Ok(Ended::Done)
+        }
         None if responds(&overview) => Err(VerbError::NoLeader),
         None => Err(VerbError::NoResponse),
     }

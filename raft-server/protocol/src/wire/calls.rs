@@ -6,11 +6,12 @@ use std::num::ParseIntError;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use raft_core::{LogIndex, Term};
+use raft_core::{GroupId, LogIndex, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::frame::read_extensible;
+use super::host::{GroupSelection, HostCall};
 use super::membership::MemberChange;
 use crate::commands::{KeyRange, KeyValue, Output, Put, Revision, SessionSerial, blob};
 
@@ -74,6 +75,8 @@ pub enum Call {
     PutInSession(Put, LeaseId, SessionSerial),
     /// Requests [`Reply::Recording`] until the last one. Only for a node with [`Extensions::SESSIONS`].
     Recording(RecordedMoment),
+    /// Requests a [`Reply::Overview`] with the result. Only for a host of many groups.
+    Host(HostCall),
 }
 
 /// What a recording is wanted of.
@@ -220,6 +223,12 @@ impl Extensions {
     #[must_use]
     pub fn has_sessions<H: DeserializeOwned>(content: &[u8]) -> bool {
         read_extensible::<(H, Self, [u8; 4])>(content).is_ok_and(|(.., it)| it == Self::SESSIONS)
+    }
+
+    /// The group whose [selection](GroupSelection) follows the hello `H` and all its extensions in the content of a frame.
+    #[must_use]
+    pub fn selected_group<H: DeserializeOwned>(content: &[u8]) -> Option<GroupId> {
+        read_extensible::<(H, Self, [u8; 4], GroupSelection)>(content).ok()?.3.group()
     }
 
     /// Those that follow the hello `H` in the content of a frame, if there are any.

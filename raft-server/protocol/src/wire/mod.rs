@@ -13,6 +13,7 @@
 mod calls;
 mod frame;
 mod hello;
+mod host;
 mod membership;
 mod message;
 #[cfg(any(test, fuzzing))]
@@ -34,6 +35,7 @@ pub use frame::{
 pub use hello::{
     ClientHello, HelloMismatch, PROTOCOL_VERSION, SUPPORTED_VERSIONS, ServerHello, negotiate,
 };
+pub use host::{GroupOrder, GroupSelection, HostCall};
 pub use membership::{MemberChange, MemberRole, MembershipMember, MembershipReport};
 pub use message::{
     Consistency, ExplanationReport, FindingReport, FollowerReport, LeaderHint, MemberReport,

@@ -48,6 +48,7 @@ pub(super) const fn method_of_call(call: &Call) -> Option<&'static str> {
         | Call::Overview
         | Call::LogLevel(_)
         | Call::Recording(_)
+        | Call::Host(_)
         | Call::ForceMembershipChange { .. } => None,
         _ => None,
     }

@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 12] = [
+const WITHOUT_CASE: [&str; 13] = [
     // The port answers them with a constant.
     "Health/Check",
     "Health/Watch",
@@ -16,6 +16,7 @@ const WITHOUT_CASE: [&str; 12] = [
     "Call::Overview",
     "Call::LogLevel",
     "Call::Recording",
+    "Call::Host",
     // They carry requests of the native port to the same code.
     "Admin/Request",
     "Admin/Overview",

@@ -14,7 +14,7 @@ const timeSeries = (field) => [
 ];
 
 function ofFollowers(cluster, choose) {
-  const lags = cluster.members.map((member) => member.lag_entries).filter(known);
+  const lags = cluster.members.flatMap((member) => member.overview?.host?.lag_entries ?? member.lag_entries).filter(known);
   return lags.length ? choose(...lags) : null;
 }
 
@@ -27,7 +27,7 @@ const charts = [
     ],
   },
   { title: "Write latency", absent: "no writes", format: milliseconds, scaleMin: 1, series: timeSeries("write_time") },
-  { title: "Leader’s disk sync", absent: "no writes", format: milliseconds, scaleMin: 1, series: timeSeries("sync_time") },
+  { title: "Leader’s disk sync", titleOfHosts: "Slowest disk sync", absent: "no writes", format: milliseconds, scaleMin: 1, series: timeSeries("sync_time") },
   {
     title: "Follower lag, entries", absent: "no follower is known", format: count, scaleMin: 10,
     series: [
@@ -51,7 +51,8 @@ function showCharts(cluster) {
   const points = [...(cluster.history ?? []).map(historyPoint).filter(isMissed), ...seen]
     .filter((point) => at - point.at <= secondsMax).sort((a, b) => a.at - b.at);
   const seconds = widthsSeconds.find((width) => at - points[0].at <= width);
-  fill(byId("charts"), charts.map((chart, place) => chartPanel(chart, place, points, seconds)));
+  const titled = (chart) => (cluster.groups && chart.titleOfHosts ? { ...chart, title: chart.titleOfHosts } : chart);
+  fill(byId("charts"), charts.map((chart, place) => chartPanel(titled(chart), place, points, seconds)));
 }
 
 // The values are in the order of the charts and of their series.

@@ -19,13 +19,17 @@ const columns = [
   ["certificate", "Certificate", certificateCell],
 ];
 
-function showMembers(cluster) {
-  const table = byId("members");
+const total = (name, value) => element("span", "", `${name} `, element("b", "", value));
+
+function showTable(table, columns, rows) {
   const head = ([name, title]) => Object.assign(element("th", `column-${name}`, title), { scope: "col" });
   fill(table.tHead, [element("tr", "", ...columns.map(head))]);
-  fill(table.tBodies[0], cluster.members.map((member) => memberRow(member, cluster)));
+  fill(table.tBodies[0], rows);
+}
+
+function showMembers(cluster) {
+  showTable(byId("members"), columns, cluster.members.map((member) => memberRow(columns, member, cluster)));
   const responding = cluster.members.filter((member) => member.overview).length;
-  const total = (name, value) => element("span", "", `${name} `, element("b", "", value));
   const stores = cluster.members.map((member) => member.overview?.store).filter(known);
   const highest = (name) => (stores.length ? Math.max(...stores.map((store) => store[name])) : null);
   const newest = stores.find((store) => store.revision === highest("revision"));
@@ -41,12 +45,16 @@ function showMembers(cluster) {
   ].slice(0, stores.length ? undefined : 2));
 }
 
-function memberRow(member, cluster) {
-  const cells = columns.slice(0, member.overview ? columns.length : columnsOfAll).map(([name, title, content], at) => {
+function cellsOf(columns, member, cluster) {
+  return columns.map(([name, title, content], at) => {
     const cell = element(at ? "td" : "th", `column-${name}`, ...content(member, cluster));
     if (at) cell.dataset.label = title; else cell.scope = "row";
     return cell;
   });
+}
+
+function memberRow(columns, member, cluster) {
+  const cells = cellsOf(columns.slice(0, member.overview ? columns.length : columnsOfAll), member, cluster);
   if (member.overview) return element("tr", "", ...cells);
   const reason = element("td", "reason", member.error ?? "");
   reason.colSpan = columns.length - columnsOfAll;

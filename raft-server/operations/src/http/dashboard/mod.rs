@@ -4,4 +4,5 @@ mod page;
 mod routes;
 mod surveyor;
 
-pub(super) use routes::router;
+pub(crate) use routes::router;
+pub(crate) use surveyor::Surveyed;

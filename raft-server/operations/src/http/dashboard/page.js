@@ -53,9 +53,11 @@ function show(cluster) {
   const { level, text } = cluster.verdict;
   showVerdict(level, `${text[0].toUpperCase()}${text.slice(1)}.`);
   showCharts(cluster);
-  showMembers(cluster);
+  byId("events-panel").hidden = known(cluster.groups);
+  byId("groups-panel").hidden = !known(cluster.groups);
+  if (cluster.groups) showHosts(cluster); else showMembers(cluster);
   showFindings(cluster);
-  showDiagram(cluster);
+  if (cluster.groups) showGroups(cluster); else showDiagram(cluster);
   showFreshness();
 }
 
@@ -116,6 +118,6 @@ document.addEventListener("keydown", (event) => {
   if (event.key.toLowerCase() === "t") toggleTheme();
   if (event.key.toLowerCase() === "z") toggleZoom();
 });
-addEventListener("resize", () => shown && showDiagram(shown.cluster));
+addEventListener("resize", () => shown && !shown.cluster.groups && showDiagram(shown.cluster));
 setTheme(prefersDark.matches);
 refresh();

@@ -14,6 +14,7 @@ const SCRIPT: &str = concat!(
     include_str!("quantities.js"),
     include_str!("charts.js"),
     include_str!("members.js"),
+    include_str!("hosts.js"),
     include_str!("diagram.js"),
     include_str!("page.js"),
 );

@@ -1,16 +1,19 @@
 //! The pages `/dashboard` and `/v1/overview`.
 
+use std::sync::{Arc, OnceLock};
+
 use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 
 use super::page::{HTML, POLICY};
-use super::surveyor::Surveyor;
-use crate::http::started::StartedNode;
+use super::surveyor::{Surveyed, Surveyor};
 
 /// The router of both pages. Needs a runtime.
-pub(in crate::http) fn router(started: StartedNode) -> Router<StartedNode> {
+pub(crate) fn router<S: Clone + Send + Sync + 'static>(
+    started: Arc<OnceLock<impl Surveyed>>,
+) -> Router<S> {
     let surveyor = Surveyor::start(started);
     Router::new()
         .route("/dashboard", get(page))

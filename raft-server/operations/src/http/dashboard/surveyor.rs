@@ -1,5 +1,6 @@
 //! Takes surveys of the cluster for all browsers together, and only while one of them asks.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,9 +9,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::http::node_overview;
-use crate::http::started::{STARTING, StartedNode};
+use crate::http::started::STARTING;
 use crate::http::watched::Watched;
-use crate::overview::Survey;
+use crate::overview::{NodeOverview, Observed, Survey};
 use crate::terminal::printable::{one_line, printable_json};
 
 /// How long the result of a survey is served. A page asks once a second.
@@ -21,12 +22,39 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Where the overview is to go, as JSON, or why there is none.
 type Request = oneshot::Sender<Result<Bytes, String>>;
 
+/// The node or the host that serves a dashboard.
+pub(crate) trait Surveyed: Send + Sync + 'static {
+    fn own_overview(&self) -> impl Future<Output = NodeOverview> + Send;
+
+    /// How to reach the client ports of the others, or else what asks them as peers.
+    fn client_config(&self) -> Result<ClientConfig, Arc<dyn Observed>>;
+}
+
+impl Surveyed for Watched {
+    async fn own_overview(&self) -> NodeOverview {
+        node_overview(self).await
+    }
+
+    fn client_config(&self) -> Result<ClientConfig, Arc<dyn Observed>> {
+        let about = &self.about;
+        // Native ports accept only the certificate of a node that names it, and a member may have no such port.
+        if !about.certificate.names_its_holder()
+            || about.members.iter().any(|it| it.client.is_empty())
+        {
+            return Err(Arc::clone(&self.services));
+        }
+        // The client needs an endpoint. The addresses that it is used with come from the membership.
+        let endpoints = about.members.iter().map(|member| member.client.clone()).collect();
+        Ok(ClientConfig::new(endpoints, about.certificate.clone()))
+    }
+}
+
 /// The handle of the task that takes the surveys. The task ends with the last handle.
 #[derive(Clone, Debug)]
 pub(super) struct Surveyor(mpsc::Sender<Request>);
 
 impl Surveyor {
-    pub(super) fn start(started: StartedNode) -> Self {
+    pub(super) fn start(started: Arc<OnceLock<impl Surveyed>>) -> Self {
         let (sender, requests) = mpsc::channel(1);
         tokio::spawn(run(started, requests));
         Self(sender)
@@ -41,24 +69,21 @@ impl Surveyor {
     }
 }
 
-async fn run(started: StartedNode, mut requests: mpsc::Receiver<Request>) {
+async fn run(started: Arc<OnceLock<impl Surveyed>>, mut requests: mpsc::Receiver<Request>) {
     while let Some(first) = requests.recv().await {
         let Some(watched) = started.get() else {
             let _ = first.send(Err(STARTING.to_owned()));
             continue;
         };
-        let about = &watched.about;
-        // Native ports accept only the certificate of a node that names it, and a member may have no such port.
-        if !about.certificate.names_its_holder()
-            || about.members.iter().any(|it| it.client.is_empty())
-        {
-            let survey = Survey::of_peers(watched.services.clone(), AGE_MAX);
-            serve_until_idle(watched, survey, first, &mut requests).await;
-            continue;
-        }
-        // The client needs an endpoint. The addresses that it is used with come from the membership.
-        let endpoints = watched.about.members.iter().map(|member| member.client.clone()).collect();
-        match Client::new(ClientConfig::new(endpoints, watched.about.certificate.clone())) {
+        let config = match watched.client_config() {
+            Ok(config) => config,
+            Err(peers) => {
+                serve_until_idle(watched, Survey::of_peers(peers, AGE_MAX), first, &mut requests)
+                    .await;
+                continue;
+            }
+        };
+        match Client::new(config) {
             Ok(client) => {
                 let survey = Survey::new(client.clone(), Vec::new(), AGE_MAX);
                 serve_until_idle(watched, survey, first, &mut requests).await;
@@ -70,7 +95,7 @@ async fn run(started: StartedNode, mut requests: mpsc::Receiver<Request>) {
 }
 
 async fn serve_until_idle(
-    watched: &Watched,
+    watched: &impl Surveyed,
     mut survey: Survey,
     first: Request,
     requests: &mut mpsc::Receiver<Request>,
@@ -81,7 +106,7 @@ async fn serve_until_idle(
         let (at, json) = match latest.filter(|(at, _)| at.elapsed() < AGE_MAX) {
             Some(recent) => recent,
             None => {
-                let overview = survey.take(Some(node_overview(watched).await)).await;
+                let overview = survey.take(Some(watched.own_overview().await)).await;
                 let json = serde_json::to_string(&overview).map_err(one_line);
                 (Instant::now(), json.map(|json| printable_json(&json).into_owned().into()))
             }

@@ -10,5 +10,6 @@ mod monitoring_files;
 mod process;
 mod scrape;
 
+pub(crate) use process::Process;
 pub use raft_server_node::metrics::CONTENT_TYPE;
 pub use scrape::page;

@@ -69,7 +69,7 @@ impl Scrape {
         )?;
         self.clients(page)?;
         (self.services)(page)?;
-        self.process(page)
+        self.process.write(page)
     }
 
     /// The data of snapshots. As with etcd, the label of a peer is `To` for what this node sends and `From` for
@@ -220,27 +220,6 @@ impl Scrape {
             "Client reads that had to read from disk",
             disk_reads,
         )
-    }
-
-    /// The standard metrics of a process.
-    fn process(&self, page: &mut Page<'_, '_>) -> fmt::Result {
-        let process = &self.process;
-        if let Some(cpu) = process.cpu {
-            let seconds = cpu.as_secs_f64();
-            page.counter_f64("process_cpu_seconds", "User and system CPU time", seconds)?;
-        }
-        if let Some(bytes) = process.resident_bytes {
-            page.gauge("process_resident_memory_bytes", "Resident memory", bytes)?;
-        }
-        if let Some(count) = process.open_files {
-            page.gauge("process_open_fds", "Open file descriptors", count)?;
-            page.gauge("os_fd_used", "The same as process_open_fds", count)?;
-        }
-        if let Some(count) = process.open_files_max {
-            page.gauge("process_max_fds", "Maximum number of open file descriptors", count)?;
-            page.gauge("os_fd_limit", "The same as process_max_fds", count)?;
-        }
-        Ok(())
     }
 }
 

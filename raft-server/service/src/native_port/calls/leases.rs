@@ -30,6 +30,7 @@ pub(super) async fn serve(services: &Parts, caller: &Caller, limits: &Limits, ca
         | Call::Overview
         | Call::LogLevel(_)
         | Call::Recording(_)
+        | Call::Host(_)
         | Call::ForceMembershipChange { .. } => (None, false),
         _ => (None, false),
     };
@@ -56,6 +57,7 @@ pub(super) async fn serve(services: &Parts, caller: &Caller, limits: &Limits, ca
         | Call::Overview
         | Call::LogLevel(_)
         | Call::Recording(_)
+        | Call::Host(_)
         | Call::ForceMembershipChange { .. } => Ok(invalid(&"the call is not about a lease")),
         _ => Ok(invalid(&"this node does not serve the call")),
     };

@@ -1,0 +1,8 @@
+//! The client port and the HTTP port of a node, for a host of many groups.
+
+mod pages;
+mod ports;
+mod sample;
+mod watched;
+
+pub use ports::{HostPorts, OpenHostPorts};

@@ -1,0 +1,282 @@
+//! The commands that send requests to hosts of many groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum, value_parser};
+use futures_util::future::join_all;
+use raft_core::{GroupId, NodeId};
+use raft_server_client::{Client, Error};
+use raft_server_operations::overview::{GroupOverview, HostOutcome, MemberOverview, Survey};
+use raft_server_operations::terminal::printable::one_line;
+use raft_server_operations::terminal::stderr::note;
+use raft_server_protocol::wire::{GroupOrder, HostCall};
+use serde::de::DeserializeOwned;
+
+use super::clients;
+use super::cluster_args::ClusterArgs;
+use super::outcome::{Ended, VerbError};
+use super::top::{self, TopArgs};
+use super::verb::Verb;
+use crate::duration_args::seconds_or_time;
+use crate::output::Printer;
+
+/// The time that the rates of `status` cover.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum HostVerb {
+    /// List the groups with their load, size and lag
+    Groups(GroupsArgs),
+    /// Move all leaderships away from a host, until it is resumed or restarted
+    Drain(WaitingArgs),
+    /// Let a drained host lead again
+    Resume(HostArgs),
+    /// Take a host out of all its groups, whether it runs or not
+    Decommission(DecommissionArgs),
+    #[command(flatten)]
+    OfNodes(Verb),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct GroupsArgs {
+    /// List only the members on this host
+    node: Option<u64>,
+    /// Which groups come first
+    #[arg(long, value_enum, default_value = "load")]
+    sort: Sort,
+    /// The most groups to list
+    #[arg(long, value_name = "N", default_value = "50", value_parser = value_parser!(u32).range(1..=10_000))]
+    limit: u32,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(ValueEnum, Clone, Copy, Debug)]
+enum Sort {
+    Load,
+    Size,
+    Lag,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct HostArgs {
+    /// The host
+    node: u64,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct WaitingArgs {
+    /// How long to wait for all groups, in seconds or with a unit
+    #[arg(long, value_name = "TIME", default_value = "600", value_parser = seconds_or_time)]
+    wait: Duration,
+    #[command(flatten)]
+    host: HostArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DecommissionArgs {
+    /// The voters that each of its groups has afterwards
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    voters: u32,
+    /// The hosts that may get its members, separated by commas
+    #[arg(long, value_name = "NODE", value_delimiter = ',')]
+    to: Vec<u64>,
+    /// Go on if the host does not respond. Groups that have no other member are not found
+    #[arg(long)]
+    down: bool,
+    #[command(flatten)]
+    waiting: WaitingArgs,
+}
+
+impl HostVerb {
+    pub(crate) async fn send(self, group: Option<GroupId>) -> Result<Ended, VerbError> {
+        let usage = |reason: &str| Err(VerbError::Usage(reason.to_owned()));
+        match (self, group) {
+            (Self::OfNodes(Verb::LogLevel(_)), _) => {
+                usage("the program of a host sets its log filter itself")
+            }
+            (Self::OfNodes(Verb::Top(args)), None) => top::run(args).await,
+            (Self::OfNodes(Verb::Top(_)), Some(_)) => {
+                usage("`top` shows all hosts: use `status --watch` for one group")
+            }
+            (Self::OfNodes(verb), Some(group)) => {
+                clients::GROUP.set(Some(group));
+                verb.send(None).await
+            }
+            (_, Some(_)) => usage("this command concerns whole hosts: remove --group"),
+            (Self::OfNodes(Verb::Status(args)), None) => {
+                status(args.cluster.cluster, args.watch).await
+            }
+            (Self::OfNodes(Verb::Explain(args)), None) => status(args.cluster, None).await,
+            (Self::OfNodes(_), None) => {
+                usage("this command concerns one group: name it with --group")
+            }
+            (Self::Groups(args), None) => groups(args).await,
+            (Self::Drain(WaitingArgs { wait, host }), None) => {
+                change(host, HostCall::Drain { milliseconds: milliseconds(wait) }, wait, "drained")
+                    .await
+            }
+            (Self::Resume(host), None) => {
+                change(host, HostCall::Resume, Duration::ZERO, "resumed").await
+            }
+            (Self::Decommission(args), None) => decommission(args).await,
+        }
+    }
+}
+
+async fn status(cluster: ClusterArgs, watch: Option<Duration>) -> Result<Ended, VerbError> {
+    top::run(TopArgs { interval: watch.unwrap_or(INTERVAL), once: watch.is_none(), cluster }).await
+}
+
+async fn groups(args: GroupsArgs) -> Result<Ended, VerbError> {
+    let order = match args.sort {
+        Sort::Load => GroupOrder::Load,
+        Sort::Size => GroupOrder::Size,
+        Sort::Lag => GroupOrder::Lag,
+    };
+    let hosts = Hosts::find(&args.cluster, args.node).await?;
+    let call = HostCall::Groups { order, count_max: args.limit };
+    let is_asked = |node| args.node.is_none_or(|named| named == node);
+    let mut lists: Vec<Vec<GroupOverview>> = Vec::new();
+    for (node, list) in hosts.call_each(is_asked, &call, Duration::ZERO).await {
+        match list {
+            Ok(list) => lists.push(list),
+            Err(error) => {
+                note(format_args!("the members on node {node} are missing: {}", reason_of(&error)))
+            }
+        }
+    }
+    if lists.is_empty() {
+        return Err(VerbError::NoResponse);
+    }
+    let first = GroupOverview::first(lists.iter().flatten(), order, args.limit as usize);
+    Printer::new(args.cluster.output).groups(&first).map_err(VerbError::Print)?;
+    Ok(Ended::Done)
+}
+
+async fn change(
+    host: HostArgs,
+    call: HostCall,
+    wait: Duration,
+    state: &str,
+) -> Result<Ended, VerbError> {
+    let hosts = Hosts::find(&host.cluster, Some(host.node)).await?;
+    conclude(&host, state, hosts.call_each(|node| node == host.node, &call, wait).await)
+}
+
+/// Asks every host: the one that leaves may be down, or may have lost some of its members.
+async fn decommission(args: DecommissionArgs) -> Result<Ended, VerbError> {
+    let DecommissionArgs { voters, to, down, waiting: WaitingArgs { wait, host } } = args;
+    let hosts = Hosts::find(&host.cluster, to.iter().copied().chain([host.node])).await?;
+    let call = HostCall::Decommission {
+        host: NodeId(host.node),
+        voters,
+        replacements: to.into_iter().map(NodeId).collect(),
+        milliseconds: milliseconds(wait),
+    };
+    let is_down = hosts.addresses[&host.node].is_err();
+    // Silence is no evidence, and after a success the operator wipes the host.
+    if is_down && !down {
+        let reason =
+            format!("node {} does not respond: start it, or pass --down if it is lost", host.node);
+        return Err(Error::Invalid { reason }.into());
+    }
+    let outcomes = hosts.call_each(|node| node != host.node || !is_down, &call, wait).await;
+    conclude(&host, "decommissioned", outcomes)
+}
+
+/// Succeeds only if each host that was asked has finished.
+fn conclude(
+    host: &HostArgs,
+    state: &str,
+    outcomes: Results<HostOutcome>,
+) -> Result<Ended, VerbError> {
+    let mut reasons = String::new();
+    for (node, outcome) in outcomes {
+        if let Some(reason) =
+            outcome.map_or_else(|it| Some(reason_of(&it)), |it| it.reason.map(one_line))
+        {
+            reasons += &format!("\nnode {node}: {reason}");
+        }
+    }
+    if !reasons.is_empty() {
+        let text = format!(
+            "node {} is not known to be {state}; repeating the command is safe{reasons}",
+            host.node
+        );
+        return Err(VerbError::Other(text.into()));
+    }
+    Printer::new(host.cluster.output).host_state(host.node, state).map_err(VerbError::Print)?;
+    Ok(Ended::Done)
+}
+
+/// The hosts that the endpoints list.
+struct Hosts {
+    client: Client,
+    timeout: Duration,
+    /// Where each host has responded, or why it has not.
+    addresses: BTreeMap<u64, Result<String, String>>,
+}
+
+/// The result of a call at each host.
+type Results<T> = Vec<(u64, Result<T, Error>)>;
+
+impl Hosts {
+    /// Fails unless the `named` hosts are listed.
+    async fn find(
+        args: &ClusterArgs,
+        named: impl IntoIterator<Item = u64>,
+    ) -> Result<Self, VerbError> {
+        let config = args.connection.client_config()?;
+        let (endpoints, timeout) = (config.endpoints.clone(), config.timeout);
+        let client = clients::open(config)?;
+        let mut survey = Survey::new(client.clone(), endpoints, INTERVAL);
+        let overview = survey.take(None).await;
+        if overview.groups.is_none() {
+            let failure =
+                survey.failures().next().map(|(address, why)| format!("{address}: {why}"));
+            let reason =
+                failure.unwrap_or_else(|| "the endpoints are not hosts of groups".to_owned());
+            return Err(Error::Unavailable { reason }.into());
+        }
+        let address = |it: &MemberOverview| match it.host() {
+            Some(_) => Ok(survey.address_of(&it.listed)),
+            None => Err(it.error.as_deref().unwrap_or("no host responds there").to_owned()),
+        };
+        let addresses: BTreeMap<_, _> =
+            overview.members.iter().map(|it| (it.listed.node, address(it))).collect();
+        match named.into_iter().find(|node| !addresses.contains_key(node)) {
+            Some(node) => Err(VerbError::Usage(format!(
+                "node {node} is not a listed host: `status` shows them"
+            ))),
+            None => Ok(Self { client, timeout, addresses }),
+        }
+    }
+
+    async fn call_each<T: DeserializeOwned>(
+        &self,
+        is_asked: impl Fn(u64) -> bool,
+        call: &HostCall,
+        wait: Duration,
+    ) -> Results<T> {
+        let call_at = async |address: Result<String, String>| {
+            let address = address.map_err(|reason| Error::Unavailable { reason })?;
+            let time_max = wait.saturating_add(self.timeout);
+            let json = self.client.call_host(&address, call.clone(), time_max).await?;
+            serde_json::from_str(&json).map_err(|error| Error::Protocol(error.to_string()))
+        };
+        let asked = self.addresses.iter().filter(|&(&node, _)| is_asked(node));
+        join_all(asked.map(async |(&node, address)| (node, call_at(address.clone()).await))).await
+    }
+}
+
+fn reason_of(error: &Error) -> String {
+    if let Error::Unavailable { reason } = error { one_line(reason) } else { one_line(error) }
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
