@@ -1,4 +1,4 @@
-//! A key-value store of many shards: one host of it, or a demo that runs four.
+//! A key-value store of many shards: one host of it, a demo that runs four, or a command of their operator.
 
 mod demo;
 mod host;
@@ -11,15 +11,19 @@ use std::process::ExitCode;
 
 use raft_core::NodeId;
 use raft_server_node::BoxError;
+use raft_server_program::HostOperations;
 
 use crate::layout::Layout;
 
-const USAGE: &str = "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE [create]]";
+const USAGE: &str =
+    "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE [create] | help]";
 
-#[tokio::main]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Err(error) = run(&arguments).await else { return ExitCode::SUCCESS };
+    if arguments.first().is_some_and(|first| first != "host" && first.parse::<u64>().is_err()) {
+        return HostOperations::main("sharded-example");
+    }
+    let Err(error) = run(&arguments) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
     for cause in std::iter::successors(error.source(), |cause| cause.source()) {
         eprintln!("  because {cause}");
@@ -27,6 +31,7 @@ async fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
+#[tokio::main]
 async fn run(arguments: &[String]) -> Result<(), BoxError> {
     match arguments {
         [] => demo::run(fastrand::u64(..1_000_000)).await,

@@ -1,6 +1,7 @@
 //! Starts a host, and serves its client port.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use raft_core::NodeId;
 use raft_core::ports::PeerAddress;
 use raft_server_groups::GroupHost;
 use raft_server_node::BoxError;
+use raft_server_operations::HostPorts;
 use raft_server_protocol::certificates::node_files;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -18,6 +20,9 @@ use crate::layout::{HOSTS, Layout};
 use crate::output::{READY, say};
 use crate::protocol::{receive, send};
 
+/// The distances from the client port.
+const OPERATOR_PORT_OFFSET: u16 = 100;
+const HTTP_PORT_OFFSET: u16 = 200;
 const CONNECTIONS_MAX: usize = 256;
 const CLIENT_SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -38,6 +43,13 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
         .peers(peers.into())
         .sleep_after(Duration::from_millis(500))
         .start()
+        .await?;
+    let beside =
+        |node, offset| SocketAddr::new(layout.ip, layout.client_address(node).port() + offset);
+    let _ports = HostPorts::new(&tls, beside(node, OPERATOR_PORT_OFFSET))
+        .hosts(HOSTS.map(|it| (it, beside(it, OPERATOR_PORT_OFFSET).to_string())))
+        .http(beside(node, HTTP_PORT_OFFSET))
+        .open(&host)
         .await?;
     if !creates {
         shards::recover(&host).await?;
