@@ -13,7 +13,7 @@ use raft_core::ports::{
     ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
     StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 #[cfg(feature = "nodes")]
 use raft_server_node::typed::{EncodingError, Versioned};
 use tempfile::TempDir;
@@ -177,6 +177,14 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         self.machine.apply(id, command)
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        self.machine.apply_membership(id, membership)
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {

@@ -17,7 +17,7 @@ const TITLE: &str = "raft-record-1";
 /// Values by name that the hosts of a cluster replicate beside the commands.
 ///
 /// A record is part of a [`Membership`](crate::Membership), as the peer address of node 0. So it is in force, truncated and kept by
-/// snapshots like the members, every store and transport carries it, and no state machine receives it. The core keeps it
+/// snapshots like the members, and every store and transport carries it. The core keeps it
 /// through changes of the members, and reads none of its values. A host keeps the names that it does not know.
 ///
 /// Releases up to 0.1.2 refuse a configuration that has one.

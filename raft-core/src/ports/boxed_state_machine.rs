@@ -10,6 +10,7 @@ use super::state_machine::{
     ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
     StorageFailure,
 };
+use crate::membership::Membership;
 use crate::types::{LogId, LogIndex};
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the machine")]
@@ -32,6 +33,14 @@ impl StateMachine for Box<dyn StateMachine> {
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         (**self).apply(id, command)
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        (**self).apply_membership(id, membership)
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {

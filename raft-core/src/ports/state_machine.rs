@@ -10,6 +10,7 @@ use core::error::Error;
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
+use crate::membership::Membership;
 use crate::types::{LogId, LogIndex};
 
 /// Why a command could not be applied. A command with a negative result (a failed comparison, an
@@ -181,6 +182,23 @@ pub trait StateMachine: Send + 'static {
     /// When this node cannot apply the command now. The entry then counts as not applied and must
     /// have had no effect. [`ApplyError`] states the reaction of the node.
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError>;
+
+    /// Applies a committed membership entry, in order with the commands. The default ignores it.
+    ///
+    /// It is not repeated after a restore, so keep what you need in the state. The membership may be joint, or differ
+    /// from the last one only in its [record](Membership::record). The founders' membership is no entry, but the first
+    /// leader repeats it when it commits the cluster identity.
+    ///
+    /// # Errors
+    /// When the storage fails: the node stops.
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        let _ = (id, membership);
+        Ok(())
+    }
 
     /// Ends a batch: every entry up to `applied` was passed to [`StateMachine::apply`] or carries
     /// no command. A durable state machine writes the state and `applied` in one atomic batch. It

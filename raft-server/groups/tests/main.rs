@@ -11,6 +11,7 @@ mod histories;
 mod life;
 mod machine;
 mod operating;
+mod memberships;
 mod sharing;
 mod sleep_schedules;
 mod snapshots;

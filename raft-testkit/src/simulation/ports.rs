@@ -7,7 +7,7 @@ use raft_core::ports::{
     ApplyError, DigestSink, LogReader, LogStore, QueryError, SnapshotSource, StateCheck,
     StateDigest, StateMachine, StorageFailure, StoreError,
 };
-use raft_core::{Entry, LogId, LogIndex, Persist, PersistId, Recovered};
+use raft_core::{Entry, LogId, LogIndex, Membership, Persist, PersistId, Recovered};
 
 use super::host::{Harness, Host};
 use super::port_faults::SIMULATED_FAULT;
@@ -187,6 +187,14 @@ impl<M: StateMachine> StateMachine for Port<M> {
         }
         let applied = self.with(|machine| machine.apply(id, command));
         applied.inspect(|output| self.host.harness.on_output(id.index, output))
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        self.with(|machine| machine.apply_membership(id, membership))
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {

@@ -185,6 +185,8 @@ impl Survivor {
             if let Payload::Command(command) = &entry.payload {
                 let failed = |error| BackupError::Apply { index: entry.index(), error };
                 scratch.apply(entry.id, command).map_err(failed)?;
+            } else if let Payload::Membership(membership) = &entry.payload {
+                scratch.apply_membership(entry.id, membership)?;
             }
         }
         scratch.flush(last)?;

@@ -213,7 +213,8 @@ impl Applier {
             let output = match &entry.payload {
                 Payload::Command(command) => Some(self.state_machine.apply(entry.id, command)),
                 Payload::Empty => None,
-                Payload::Membership(_) => {
+                Payload::Membership(membership) => {
+                    self.state_machine.apply_membership(entry.id, membership)?;
                     self.digests.membership = entry.index();
                     None
                 }

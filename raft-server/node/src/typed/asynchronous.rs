@@ -7,7 +7,7 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use raft_core::ports::StateDigest;
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 
@@ -31,6 +31,15 @@ pub trait AsyncDiskMachine: RequestTypes + Send + 'static {
         id: LogId,
         command: Self::Command,
     ) -> impl Future<Output = Result<Self::Output, BoxError>>;
+
+    /// As [`DiskMachine::apply_membership`].
+    fn apply_membership(
+        &mut self,
+        _id: LogId,
+        _membership: &Membership,
+    ) -> impl Future<Output = Result<(), BoxError>> {
+        async { Ok(()) }
+    }
 
     /// As [`DiskMachine::commit`].
     fn commit(
@@ -117,6 +126,10 @@ impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
 
     fn execute(&mut self, id: LogId, command: M::Command) -> Result<M::Output, BoxError> {
         wait(&self.runtime, async { self.machine.execute(id, command).await })
+    }
+
+    fn apply_membership(&mut self, id: LogId, membership: &Membership) -> Result<(), BoxError> {
+        wait(&self.runtime, async { self.machine.apply_membership(id, membership).await })
     }
 
     fn commit(&mut self, applied: LogIndex, sync: bool) -> Result<(), BoxError> {

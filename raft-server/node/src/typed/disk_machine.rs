@@ -1,7 +1,7 @@
 //! The logic of a state machine in a storage engine, in its own types.
 
 use raft_core::ports::StateDigest;
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{Capture, IncomingState};
 use super::requests::RequestTypes;
@@ -30,6 +30,15 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
     /// Only for a failure of this node, which then stops; a restart executes the command again. A rejection
     /// that every node has is an output. An [`ApplyError`](raft_core::ports::ApplyError) keeps its meaning.
     fn execute(&mut self, id: LogId, command: Self::Command) -> Result<Self::Output, BoxError>;
+
+    /// Applies a [committed membership](raft_core::ports::StateMachine::apply_membership), without its record. The default
+    /// ignores it.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn apply_membership(&mut self, _id: LogId, _membership: &Membership) -> Result<(), BoxError> {
+        Ok(())
+    }
 
     /// Writes the effects of the commands since the last call and `applied`, atomically. With `sync` this
     /// and all earlier writes survive a power failure once it returns. There may be no command since the

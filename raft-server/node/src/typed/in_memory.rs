@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -35,6 +35,15 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
 
     fn apply(&mut self, _id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         self.0.execute_encoded(command)
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        self.0.apply_membership(id, &membership.clone().without_record());
+        Ok(())
     }
 
     fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, StateDigest};
+use raft_core::{LogId, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -32,6 +33,10 @@ pub trait TypedMachine: Sized + Send + 'static {
 
     /// Executes a committed command.
     fn execute(&mut self, command: Self::Command) -> Self::Output;
+
+    /// Applies a [committed membership](raft_core::ports::StateMachine::apply_membership), without its record. The default
+    /// ignores it.
+    fn apply_membership(&mut self, _id: LogId, _membership: &Membership) {}
 
     /// Answers a query.
     fn answer(&self, query: Self::Query) -> Self::Answer;

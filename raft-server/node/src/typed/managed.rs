@@ -12,7 +12,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{ClusterId, LogId, LogIndex};
+use raft_core::{ClusterId, LogId, LogIndex, Membership};
 
 use super::digest::{mixed, of_unordered_bytes};
 use super::state_version::readable;
@@ -274,6 +274,17 @@ impl<M: Versioned> StateMachine for Managed<M> {
             }
         }
         Ok(Bytes::new())
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        if id.index > self.engine_index {
+            self.machine.apply_membership(id, membership)?;
+        }
+        Ok(())
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {

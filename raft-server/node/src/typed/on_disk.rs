@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{IncomingState, check_version};
 use super::disk_machine::DiskMachine;
@@ -99,6 +99,14 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
         let output = execute_encoded(command, |command| Ok(self.machine.execute(id, command)?))?;
         self.staged_bytes += command.len() as u64;
         Ok(output)
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        Ok(self.machine.apply_membership(id, &membership.clone().without_record())?)
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -123,6 +123,14 @@ where
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         self.current().apply(id, command)
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        self.current().apply_membership(id, membership)
     }
 
     fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {

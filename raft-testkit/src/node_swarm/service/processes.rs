@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Membership};
 use raft_server_node::typed::Versioned;
 
 use super::ledger::probes;
@@ -97,6 +97,14 @@ impl<M: Versioned> StateMachine for Upgrading<M> {
         } else {
             self.0.apply(id, command)
         }
+    }
+
+    fn apply_membership(
+        &mut self,
+        id: LogId,
+        membership: &Membership,
+    ) -> Result<(), StorageFailure> {
+        self.0.apply_membership(id, membership)
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
