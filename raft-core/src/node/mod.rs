@@ -105,11 +105,29 @@ impl Node {
         recovered: Recovered,
         now: Timestamp,
     ) -> Result<Self, RecoveryError> {
+        NodeState::recovered(config, recovered, now).map(Self::of_state)
+    }
+
+    /// As [`Node::new`], for a store that was bootstrapped just now and that no node has run on. No lease depends on this
+    /// node, so it votes at once, whatever its term.
+    ///
+    /// # Errors
+    /// Those of [`Node::new`].
+    pub fn first_start(
+        config: Config,
+        recovered: Recovered,
+        now: Timestamp,
+    ) -> Result<Self, RecoveryError> {
         let mut state = NodeState::recovered(config, recovered, now)?;
+        state.vote_withholding.on_first_start();
+        Ok(Self::of_state(state))
+    }
+
+    fn of_state(mut state: NodeState) -> Self {
         let role = Role::initial(&mut state);
         // The timers have just begun.
         state.settings.take_changed();
-        Ok(Self { state, role, halted: false, recorder: None })
+        Self { state, role, halted: false, recorder: None }
     }
 
     /// Limits the messages of this node to what its transport delivers: `message_bytes_max` is the

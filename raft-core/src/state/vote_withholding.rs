@@ -27,6 +27,11 @@ impl VoteWithholding {
         Self { until, leader: None }
     }
 
+    /// The node has never run before, so it has responded to no leader.
+    pub(crate) const fn on_first_start(&mut self) {
+        self.until = Timestamp(0);
+    }
+
     /// An append of a leader arrived: with leases, no other node gets the vote of this one within an
     /// election timeout. This outlasts the term: a later one alone is no reason to vote. A shorter
     /// timeout that comes into force does not shorten it.

@@ -8,6 +8,7 @@ mod damage;
 mod elections;
 mod health;
 mod histories;
+mod leases;
 mod life;
 mod machine;
 mod operating;

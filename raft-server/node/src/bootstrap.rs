@@ -163,7 +163,7 @@ fn written(mut log: Recovered, mut first: Persist) -> (Recovered, Option<Persist
 
 /// Whether nothing was ever written to the store. A store with a vote is not empty: it is that of a
 /// node that waits for a leader, or of one that has run with a configuration.
-fn is_empty(recovered: &Recovered) -> bool {
+pub(crate) fn is_empty(recovered: &Recovered) -> bool {
     recovered.memberships.is_empty()
         && recovered.terms.last() == LogId::ORIGIN
         && recovered.hard_state == HardState::default()

@@ -71,6 +71,8 @@ pub(crate) struct Starter {
 pub(crate) struct Opened {
     pub(crate) recovered: Recovered,
     position: Position,
+    /// Whether this start has created the log of a group.
+    is_new_group: bool,
 }
 
 impl Starter {
@@ -107,6 +109,8 @@ impl Starter {
         state_machine: Box<dyn StateMachine>,
         digests: DigestSchedule,
     ) -> Result<(Threads, Opened), StartError> {
+        let is_new_group =
+            matches!(&log, LogSource::Shared(it) if bootstrap::is_empty(&it.recovered));
         let (request, first_state) = oneshot::channel();
         let (mut persister, recovered) = match log {
             LogSource::Store(store) => self.start_persister(store, bootstrap, request)?,
@@ -120,7 +124,7 @@ impl Starter {
             let _ = terms.send(recovered.terms.clone());
             let position = opened(position.await)?;
             let workers = (self.start_log_reader(reader)?, self.start_snapshot_writer()?);
-            Ok((workers, Opened { recovered, position }))
+            Ok((workers, Opened { recovered, position, is_new_group }))
         };
         match opened.await {
             Ok(((log_reader, writer), opened)) => {
@@ -148,12 +152,13 @@ impl Starter {
         opened: Opened,
         clock: &Clock,
     ) -> Result<raft_core::Node, StartError> {
-        let Opened { recovered, position } = opened;
+        let Opened { recovered, position, is_new_group } = opened;
         // A host of many groups derives their incarnations from its own.
         if self.host.pool.is_none() {
             warn_of_constant_incarnation(&config, &recovered);
         }
-        let core = raft_core::Node::new(config, recovered, clock.now())?;
+        let start = if is_new_group { raft_core::Node::first_start } else { raft_core::Node::new };
+        let core = start(config, recovered, clock.now())?;
         self.report(&position);
         Ok(core)
     }
