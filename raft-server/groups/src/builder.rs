@@ -19,7 +19,7 @@ use crate::host::GroupHost;
 use crate::limits::HostLimits;
 use crate::log::{Disk, DiskOptions, LogQueue, write_log};
 use crate::parts::{AdjustHistory, AdjustSnapshots, Operating, Parts};
-use crate::registry::Registry;
+use crate::registry::{CHECKPOINTS, Registry};
 use crate::scheduling::Scheduler;
 use crate::supervisor::{Supervisor, silent_ticks_max};
 use crate::threads::{Machine, Simulation};
@@ -299,7 +299,9 @@ fn open(
     let log = SharedLog::open(store, options)?;
     let groups: BTreeSet<_> = log.groups().chain(log.damaged()).collect();
     for (group, incarnation) in snapshots.list()?.into_iter().filter(|it| !groups.contains(it)) {
-        snapshots.remove(group, incarnation)?;
+        if incarnation != CHECKPOINTS {
+            snapshots.remove(group, incarnation)?;
+        }
     }
     let disk = Disk::open(disk, log.directory());
     Ok((log, disk))

@@ -85,10 +85,19 @@ impl GroupHost {
         &self,
         open: impl Fn(Identity) -> Result<M, BoxError> + Send + Sync + 'static,
     ) -> Recovery {
-        let _recovery = Arc::clone(&self.parts().recoveries);
         let open: Open = Arc::new(move |identity| Ok(Box::new(open(identity)?)));
+        let shards = self.parts().unknown.shard_port();
+        self.recover_where(|group| shards.as_ref().is_none_or(|it| !it.has(group)), open).await
+    }
+
+    pub(crate) async fn recover_where(
+        &self,
+        is_wanted: impl Fn(GroupId) -> bool,
+        open: Open,
+    ) -> Recovery {
+        let _recovery = Arc::clone(&self.parts().recoveries);
         let stored = self.parts().registry.all().into_iter().filter(|(_, phase)| phase.is_stored());
-        let groups: Vec<_> = stored.map(|(group, _)| group).collect();
+        let groups: Vec<_> = stored.map(|(group, _)| group).filter(|&it| is_wanted(it)).collect();
         let starts = stream::iter(groups).map(|group| self.recover_one(group, Arc::clone(&open)));
         let mut outcomes: Vec<_> = starts.buffer_unordered(RECOVERING_MAX).collect().await;
         outcomes.sort_by_key(|&(group, _)| group);

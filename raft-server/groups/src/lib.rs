@@ -1,7 +1,7 @@
 //! Thousands of Raft groups in one process, with one log, one port and shared threads.
 //!
 //! A [`GroupHost`] creates, recovers and destroys groups. Each is a node of `raft-server-node`, with its
-//! [`NodeHandle`](raft_server_node::NodeHandle). The host knows nothing of keys, splits or placement.
+//! [`NodeHandle`](raft_server_node::NodeHandle). Groups that own ranges of keys, and split and merge, are [`shards`].
 //!
 //! ```
 //! use raft_core::{ClusterId, GroupId, Membership, NodeId};
@@ -67,6 +67,7 @@ mod rate;
 mod registry;
 mod salvage;
 mod scheduling;
+pub mod shards;
 mod slots;
 mod space_options;
 mod start;

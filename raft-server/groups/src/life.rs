@@ -134,10 +134,11 @@ async fn start_node(
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
     let listening_time = parts.listening_time(group, transport.redial_time());
     let node = parts.history_options.iter().fold(node, |node, adjust| adjust(node));
+    let gate = parts.unknown.shard_port().filter(|it| it.has(group)).map(|it| it.gate(group));
     let mut node = node
         .config(config)
         .queues(parts.limits.queues)
-        .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)))
+        .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)).gate(gate))
         .shutdown_time_max(parts.limits.shutdown_time_max)
         .hosted(hosting)
         .transport(move |inbox| {

@@ -7,14 +7,19 @@ use std::sync::Mutex;
 use raft_core::{GroupId, Identity, Incarnation};
 use raft_server_node::{NodeHandle, Removal, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
+use tokio::sync::watch;
 
 use crate::error::{GroupError, describe};
 use crate::unpoisoned::lock;
+
+/// No member has this incarnation. Its snapshot store has the checkpoints of a shard in memory.
+pub(crate) const CHECKPOINTS: Incarnation = Incarnation(u64::MAX);
 
 /// One call at a time starts or destroys a group.
 pub(crate) struct Registry {
     host: Identity,
     state: Mutex<State>,
+    closing: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -50,7 +55,7 @@ impl Registry {
     ) -> Self {
         let groups = groups.map(|(group, it)| (group, (it, Phase::Stored(None)))).collect();
         let state = State { groups, tombstones: tombstones.collect(), is_closed: false };
-        Self { host, state: Mutex::new(state) }
+        Self { host, state: Mutex::new(state), closing: watch::Sender::new(()) }
     }
 
     /// The identity that a group has, or would get.
@@ -81,6 +86,31 @@ impl Registry {
         let incarnation = state.incarnation(group, self.host);
         state.groups.insert(group, (incarnation, Phase::Changing));
         Ok(Identity { group, incarnation, ..self.host })
+    }
+
+    /// As [`begin_create`](Self::begin_create), with an incarnation that may be later than the next one.
+    pub(crate) fn begin_create_as(
+        &self,
+        group: GroupId,
+        incarnation: Incarnation,
+    ) -> Result<Identity, GroupError> {
+        let next = self.begin_create(group, true)?;
+        if incarnation < next.incarnation {
+            self.abandon(group);
+            return Err(GroupError::Destroyed(group));
+        }
+        lock(&self.state).groups.insert(group, (incarnation, Phase::Changing));
+        Ok(Identity { incarnation, ..next })
+    }
+
+    /// The receiver changes when the host begins to stop, and the host waits until it is dropped. `None` if that has begun.
+    pub(crate) fn delay_stop(&self) -> Option<watch::Receiver<()>> {
+        let state = lock(&self.state);
+        (!state.is_closed).then(|| self.closing.subscribe())
+    }
+
+    pub(crate) fn has(&self, group: GroupId) -> bool {
+        lock(&self.state).groups.contains_key(&group)
     }
 
     /// Begins to change a group that exists. Returns its identity and its phase so far.
@@ -166,13 +196,15 @@ impl Registry {
     }
 
     pub(crate) fn has_changes(&self) -> bool {
-        lock(&self.state).groups.values().any(|(_, phase)| matches!(phase, Phase::Changing))
+        !self.closing.is_closed()
+            || lock(&self.state).groups.values().any(|(_, phase)| matches!(phase, Phase::Changing))
     }
 
     /// Refuses all further changes, and returns the groups that run.
     pub(crate) fn close(&self) -> Vec<NodeHandle> {
         let mut state = lock(&self.state);
         state.is_closed = true;
+        self.closing.send_replace(());
         let phases = state.groups.values_mut().map(|(_, phase)| phase);
         let running = phases.filter(|phase| phase.handle().is_some());
         running

@@ -13,6 +13,7 @@ mod life;
 mod machine;
 mod operating;
 mod memberships;
+mod shards;
 mod sharing;
 mod sleep_schedules;
 mod snapshots;

@@ -26,6 +26,8 @@ pub(crate) struct Bootstrap {
     pub(crate) term_floor: Option<Term>,
     /// Whether the clock of the machine gives a floor too.
     reads_clock: bool,
+    /// Without a first state: the entry that the state machine has applied, and after which the log begins.
+    base: LogId,
 }
 
 /// The thread of the log asks that of the state machine to install the first state.
@@ -39,7 +41,26 @@ impl Bootstrap {
     /// belong to the new history.
     pub(crate) fn implicit(founders: Membership, first_state: Option<OpenFirstState>) -> Self {
         let (membership, reads_clock) = (founders.without_record(), first_state.is_some());
-        Self { membership, first_state, known_term: Term(0), term_floor: None, reads_clock }
+        Self {
+            membership,
+            first_state,
+            known_term: Term(0),
+            term_floor: None,
+            reads_clock,
+            base: LogId::ORIGIN,
+        }
+    }
+
+    /// For a state machine that is durable at `base`. The membership keeps its record.
+    pub(crate) const fn after(base: LogId, membership: Membership) -> Self {
+        Self {
+            membership,
+            first_state: None,
+            known_term: base.term,
+            term_floor: None,
+            reads_clock: false,
+            base,
+        }
     }
 
     /// Fails on a log that exists.
@@ -52,7 +73,7 @@ impl Bootstrap {
     /// The same for this node, if it is valid there.
     pub(crate) fn at(self, node: NodeId, is_simulated: bool) -> Result<Self, StartError> {
         self.membership.check().map_err(RecoveryError::from)?;
-        if self.is_explicit() && !self.membership.contains(node) {
+        if self.is_explicit() && self.base == LogId::ORIGIN && !self.membership.contains(node) {
             return Err(StartError::NotAFounder(node));
         }
         if let Some(term) = self.term_floor.filter(|&term| term > TERM_FLOOR_MAX) {
@@ -67,7 +88,7 @@ impl Bootstrap {
 
     /// Whether the log holds what this bootstrap writes, and no entry of a leader.
     fn has_written(&self, log: &Recovered) -> bool {
-        let base = if self.first_state.is_some() { LogId::FIRST_STATE } else { LogId::ORIGIN };
+        let base = if self.first_state.is_some() { LogId::FIRST_STATE } else { self.base };
         log.terms.last() == base && log.memberships == [(base.index, self.membership.clone())]
     }
 
@@ -129,11 +150,11 @@ pub(crate) async fn prepare(
         return Err(StartError::NotEmpty);
     }
     let term = bootstrap.term();
-    let Bootstrap { membership, first_state, .. } = bootstrap;
+    let Bootstrap { membership, first_state, base, .. } = bootstrap;
     let Some(open) = first_state else {
         let first = match term {
             Term(0) => Persist::bootstrap(membership),
-            _ => first_change(LogId::ORIGIN, membership, term),
+            _ => first_change(base, membership, term),
         };
         return Ok(written(recovered, first));
     };

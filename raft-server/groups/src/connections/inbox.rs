@@ -186,6 +186,9 @@ impl HostInbox {
                     self.on_first_vote(watcher, BootstrapFingerprint(fingerprint), message);
                 }
             }
+            Note::Shards(note) => {
+                self.unknown.shard_port().iter().for_each(|it| it.on_note(from, &note))
+            }
             Note::Refused(group, refusal) => {
                 of_member(group).iter().for_each(|slot| on_refused(slot, from, refusal));
             }

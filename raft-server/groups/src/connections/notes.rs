@@ -40,6 +40,8 @@ pub(crate) enum Note {
     Absent(GroupId, SleepPoint),
     /// The marker with this position has arrived.
     Marker(u64),
+    /// An encoded note between the shards of two hosts.
+    Shards(Vec<u8>),
 }
 
 /// The host messages that wait for the transport, by peer.

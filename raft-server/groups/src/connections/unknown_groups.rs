@@ -1,12 +1,14 @@
 //! Messages for groups that a host does not have.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use raft_core::{Body, GroupId, Incarnation, Message, NodeId};
 
 use raft_server_node::hosted::Occasion;
+use tokio::sync::OnceCell;
 
+use super::shard_port::ShardPort;
 use crate::registry::{Absence, Registry};
 use crate::threads::catch_panic;
 use crate::unpoisoned::lock;
@@ -44,6 +46,7 @@ pub(crate) type UnknownGroupCallback = Arc<dyn Fn(UnknownGroup) + Send + Sync>;
 /// Reports each group at most twice in an election timeout: for its leader, and for others.
 pub(crate) struct UnknownGroups {
     registry: Arc<Registry>,
+    pub(crate) shards: OnceCell<Weak<dyn ShardPort>>,
     pub(crate) callback: Mutex<Option<UnknownGroupCallback>>,
     reported: Mutex<BTreeSet<(GroupId, bool)>>,
     /// The groups for which leaders have sent in the last election timeout.
@@ -54,10 +57,15 @@ impl UnknownGroups {
     pub(crate) fn new(registry: Arc<Registry>) -> Self {
         Self {
             registry,
+            shards: OnceCell::new(),
             callback: Mutex::default(),
             reported: Mutex::default(),
             with_leaders: Mutex::default(),
         }
+    }
+
+    pub(crate) fn shard_port(&self) -> Option<Arc<dyn ShardPort>> {
+        self.shards.get()?.upgrade()
     }
 
     pub(crate) fn on_election_timeout(&self, absent: Vec<AbsentMember>) {
@@ -93,6 +101,7 @@ impl UnknownGroups {
 
     pub(super) fn on_message(&self, message: &Message) {
         let Message { group, from, to_incarnation, .. } = *message;
+        self.shard_port().inspect(|it| it.on_unknown_group(group, from));
         let Some(was_destroyed) = self.was_destroyed(group, to_incarnation) else { return };
         let is_from_leader = match Occasion::of(message) {
             Some(Occasion::Other) => return,

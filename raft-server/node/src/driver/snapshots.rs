@@ -18,6 +18,7 @@ use crate::mailbox::{
 };
 use crate::snapshot_error::SnapshotRequestError;
 use crate::snapshots::Snapshots;
+use crate::snapshots::gate::{self, SnapshotGate};
 use crate::snapshots::life::SnapshotLife;
 use crate::snapshots::permits::CaptureTicket;
 use crate::snapshots::writer::SnapshotTask;
@@ -75,6 +76,9 @@ impl SnapshotDispatch {
     pub(crate) fn send(&mut self, message: Message, now: Timestamp, transport: &dyn Transport) {
         let Body::InstallSnapshot(install) = message.body() else { return };
         let (to, last) = (message.to, install.last);
+        if self.gate().is_some_and(|gate| gate.is_outdated(last)) {
+            self.life.on_unreadable(last);
+        }
         let format = self.snapshots.as_deref().and_then(Snapshots::files_format);
         let asks = self.life.may_be_files(last) && !self.life.is_unreadable(last);
         let Some(format) = format.filter(|_| asks) else {
@@ -120,6 +124,10 @@ impl SnapshotDispatch {
                 self.on_declined(waiting.message.to, waiting.last);
             }
         }
+    }
+
+    fn gate(&self) -> Option<&dyn SnapshotGate> {
+        self.snapshots.as_deref()?.gate()
     }
 
     fn files_format(&self) -> Option<&str> {
@@ -193,6 +201,9 @@ impl SnapshotDispatch {
     /// The core has handled the message of a received snapshot. If the node does not depend on that, it is
     /// removed.
     pub(crate) fn on_handled(&self, last: LogId, core: &raft_core::Node, threads: &mut Threads) {
+        if let Some(gate) = self.gate().filter(|_| core.log_base().index < last.index) {
+            gate.on_discarded(last);
+        }
         let is_in_log = core.term_at(last.index) == Some(last.term);
         let is_needed = SnapshotLife::may_depend_on(last, is_in_log, core.commit_index());
         if let Some(snapshots) = &self.snapshots
@@ -284,7 +295,10 @@ impl SnapshotDispatch {
                 self.sending.remove(&sent.to);
                 vec![Input::SnapshotSent(sent)]
             }
-            SnapshotReport::Received(message) => vec![Input::Message(message)],
+            SnapshotReport::Received(message) => match self.gate() {
+                Some(it) => Vec::from_iter(gate::pass(it, message, core).map(Input::Message)),
+                None => vec![Input::Message(message)],
+            },
         }
     }
 

@@ -1,5 +1,6 @@
 //! What `raft-server-groups` puts in place of the parts that a single node owns. It may change in any release.
 
+mod child;
 mod log;
 mod schedule;
 
@@ -10,6 +11,8 @@ pub use crate::panic_message::panic_message;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
 pub use crate::snapshots::permits::SnapshotPermits;
+pub use crate::snapshots::gate::{Admission, SnapshotGate};
+pub use child::{child_membership, child_start, history_of};
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, SpaceLevel, StartSchedule, Turn};
 

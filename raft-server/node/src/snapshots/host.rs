@@ -8,6 +8,7 @@ use raft_core::LogIndex;
 use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
 
 use super::deliveries::Deliveries;
+use super::gate::SnapshotGate;
 use super::options::SnapshotOptions;
 use super::permits::SnapshotPermits;
 use super::reception::Receptions;
@@ -131,6 +132,10 @@ impl Snapshots {
 
     pub(crate) fn files_format(&self) -> Option<&str> {
         self.files_format.get().map(String::as_str)
+    }
+
+    pub(crate) fn gate(&self) -> Option<&dyn SnapshotGate> {
+        self.options.gate.as_deref()
     }
 
     pub(super) fn state_check(&self) -> Option<&StateCheck> {

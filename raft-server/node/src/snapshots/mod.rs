@@ -16,6 +16,7 @@
 mod acceptance;
 mod deliveries;
 pub(crate) mod first_state;
+pub(crate) mod gate;
 mod host;
 pub(crate) mod life;
 mod options;

@@ -8,6 +8,7 @@ use std::{fmt, io};
 use raft_core::ports::SnapshotStore;
 
 use super::permits::SnapshotPermits;
+use super::gate::SnapshotGate;
 use crate::disk_budget::DiskBudget;
 use crate::snapshot_error::TooLittleSpace;
 use crate::volume::Volume;
@@ -20,6 +21,7 @@ use crate::volume::Volume;
 #[derive(Clone)]
 pub struct SnapshotOptions {
     pub(super) store: Arc<dyn SnapshotStore>,
+    pub(super) gate: Option<Arc<dyn SnapshotGate>>,
     pub(super) bytes_per_second_max: Option<NonZeroU64>,
     pub(super) disk: Option<DiskBudget>,
     /// `None` in a single node.
@@ -37,7 +39,15 @@ impl SnapshotOptions {
     /// As [`new`](Self::new), for a store that others hold too.
     #[must_use]
     pub const fn shared(store: Arc<dyn SnapshotStore>) -> Self {
-        Self { store, bytes_per_second_max: None, disk: None, permits: None }
+        Self { store, gate: None, bytes_per_second_max: None, disk: None, permits: None }
+    }
+
+    /// For a [host of groups](crate::hosted).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gate(mut self, gate: Option<Arc<dyn SnapshotGate>>) -> Self {
+        self.gate = gate;
+        self
     }
 
     /// Sends at most this many bytes of a snapshot in one second to each follower; `None`, the

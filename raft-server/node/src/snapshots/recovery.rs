@@ -61,6 +61,7 @@ pub(crate) fn recover(
     let durable = match snapshots {
         Some(snapshots) => {
             snapshots.on_flushed(applied.index);
+            snapshots.gate().inspect(|gate| gate.on_recovered());
             let in_snapshot = covered.map_or(LogIndex::ZERO, |last| last.index);
             snapshots.on_machine_durable(state_machine.durable_applied()?);
             snapshots.machine_durable().max(in_snapshot)

@@ -1,0 +1,81 @@
+//! What the shards of one host share.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use raft_core::ports::StorageFailure;
+use raft_core::{GroupId, Incarnation, NodeId};
+use raft_server_node::NodeThread;
+
+use super::engine::ShardEngine;
+use super::format::{Fact, Record, ShardNote, encode};
+use super::shard::Shard;
+use super::table::Table;
+use crate::connections::Note;
+use crate::parts::Parts;
+use crate::registry::Absence;
+use crate::unpoisoned::lock;
+
+pub(super) struct Local {
+    pub(super) parts: Arc<Parts>,
+    /// Taken when the host stops: a handle must not keep its files from the next start.
+    pub(super) engine: Mutex<Option<Arc<dyn ShardEngine>>>,
+    pub(super) table: Mutex<Table>,
+}
+
+impl Local {
+    pub(super) fn node(&self) -> NodeId {
+        self.parts.identity.node
+    }
+
+    pub(super) fn table(&self) -> MutexGuard<'_, Table> {
+        lock(&self.table)
+    }
+
+    pub(super) fn record(&self, group: GroupId) -> Option<Record> {
+        self.table().members.get(&group).map(|member| member.record.clone())
+    }
+
+    /// What the member on this host has applied, once its shard has had a leader.
+    pub(super) fn fact(&self, group: GroupId) -> Option<Fact> {
+        // The description is read second, so that it is no older than the index.
+        let handle = self.parts.registry.handle(group);
+        let applied = handle.map(|it| it.applied_index()).unwrap_or_default();
+        let shard = self.table().shard(group).filter(|it| it.history.is_some())?.clone();
+        Some(Fact { applied: applied.max(shard.version), shard })
+    }
+
+    /// Whether a new member may have this id.
+    pub(super) fn is_vacant(&self, table: &Table, group: GroupId) -> bool {
+        !(table.members.contains_key(&group)
+            || table.unborn.contains_key(&group)
+            || matches!(self.parts.registry.absence(group), Absence::NotRunning))
+    }
+
+    /// The incarnation of a new member: the pinned one, unless that belongs to an earlier disk or to a destroyed member.
+    pub(super) fn incarnation_in(&self, shard: &Shard) -> Incarnation {
+        let unused = self.parts.registry.identity_of(shard.group).incarnation;
+        shard.incarnation(self.node()).map_or(unused, |pinned| pinned.max(unused))
+    }
+
+    pub(super) fn send(&self, to: NodeId, note: &ShardNote) {
+        if to != self.node() {
+            // Notes are repeated for as long as they matter.
+            let _ = self.parts.watcher.wires.send_note(to, &Note::Shards(encode(note)));
+        }
+    }
+
+    pub(super) fn engine(&self) -> Result<Arc<dyn ShardEngine>, StorageFailure> {
+        lock(&self.engine).clone().ok_or_else(|| StorageFailure::of("the host has stopped"))
+    }
+
+    /// Makes a call that may block.
+    pub(super) async fn call<T: Send + 'static>(
+        self: &Arc<Self>,
+        group: Option<GroupId>,
+        call: impl FnOnce(&Arc<Self>) -> Result<T, StorageFailure> + Send + 'static,
+    ) -> Result<T, StorageFailure> {
+        let local = Arc::clone(self);
+        let called = self.parts.machine.call(NodeThread::Apply, group, move || call(&local));
+        called.await.map_err(StorageFailure::of)?
+    }
+}

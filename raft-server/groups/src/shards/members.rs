@@ -1,0 +1,125 @@
+//! Loads, creates and removes the members of shards.
+//!
+//! A record is stored before its log, and removed after it. So a record without a log is that of a member that has yet
+//! to start, unless the log has its tombstone.
+
+use std::sync::Arc;
+
+use raft_core::ports::StorageFailure;
+use raft_core::{GroupId, LogId};
+use raft_server_node::NewCluster;
+use raft_server_node::hosted::child_start;
+
+use super::error::ShardError;
+use super::format::{Fact, Header, Record, Stage, decode, read_part};
+use super::local::Local;
+use super::machine::{Machine, stored_index};
+use crate::life;
+use crate::start::Start;
+use crate::unpoisoned::lock;
+
+/// Fills the table from the engine. It blocks.
+pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
+    let (engine, snapshots) = (local.engine()?, lock(&local.parts.snapshots).clone());
+    let snapshots = snapshots.ok_or_else(|| StorageFailure::of("the host has stopped"))?;
+    for group in engine.list()? {
+        let Some(stored) = engine.stored(group)? else { continue };
+        let (record, _) = decode::<Record>(&stored.record)?;
+        if record.incarnation < local.parts.identity.incarnation || record.shard.group != group {
+            return Err(StorageFailure::of(format!(
+                "the engine has shard {group} of another log: if this host has lost its log, move the engine's data away too"
+            )));
+        }
+        // The log may be reset to a snapshot that is not restored yet. An unreadable one fails the start of its shard.
+        if let Ok(store) = snapshots.of_group(group, record.incarnation) {
+            for held in store.list().into_iter().filter(|it| it.last.index > stored.applied) {
+                if let Ok(Some(mut reader)) = store.open(held.last)
+                    && let Ok(Header { shard, .. }) = read_part(&mut *reader)
+                {
+                    local.table().incoming.insert((group, held.last.index), shard.keys);
+                }
+            }
+        }
+        local.table().put(record);
+    }
+    Ok(())
+}
+
+/// Creates the log of a member that has none yet, or removes a member whose time is over.
+pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), ShardError> {
+    let Some(life) = local.table().members.get(&group).map(|it| Arc::clone(&it.life)) else {
+        return Ok(());
+    };
+    let _alone = life.lock().await;
+    let (record, is_over, heard) = {
+        let table = local.table();
+        let Some(it) = table.members.get(&group).filter(|it| Arc::ptr_eq(&it.life, &life)) else {
+            return Ok(());
+        };
+        (
+            it.record.clone(),
+            it.is_leaving || it.is_superseded || it.record.stage == Stage::Merged,
+            it.own.clone(),
+        )
+    };
+    let registry = &local.parts.registry;
+    let is_destroyed = registry.identity_of(group).incarnation > record.incarnation;
+    let proves_removal = |fact: Fact| is_removed(local, &record, &fact);
+    if is_over
+        || is_destroyed
+        || heard.map(|it| *it).into_iter().chain(local.fact(group)).any(proves_removal)
+    {
+        if local.table().begin_leaving(group) {
+            remove(local, group, !is_destroyed && registry.has(group)).await?;
+        }
+    } else if !registry.has(group) {
+        create(local, record).await?;
+    }
+    Ok(())
+}
+
+/// Whether a committed description lacks this member, and is later than all that name it or expect it.
+fn is_removed(local: &Local, record: &Record, Fact { shard, applied }: &Fact) -> bool {
+    let node = local.node();
+    let is_expected =
+        shard.moving().is_some_and(|it| it.to == node) && record.created_at >= shard.since.index;
+    if shard.has(node) || is_expected || shard.version < record.shard.version {
+        return false;
+    }
+    local.parts.registry.handle(shard.group).is_some_and(|handle| {
+        let in_force = handle.membership().borrow().clone();
+        in_force.version <= *applied || !in_force.membership.contains(node)
+    })
+}
+
+async fn create(local: &Arc<Local>, record: Record) -> Result<(), ShardError> {
+    let Record { incarnation, stage, shard, membership, .. } = record;
+    let group = shard.group;
+    let machine = local.call(Some(group), move |local| Machine::open(local, group, true)).await?;
+    let start = if stage == Stage::Empty {
+        Start::join()
+    } else if shard.since == LogId::FIRST_STATE {
+        Start::create(NewCluster::from_state(membership, |machine| machine.capture()))
+    } else {
+        Start::create(child_start(shard.since, membership))
+    };
+    let identity = local.parts.registry.begin_create_as(group, incarnation)?;
+    life::create(Arc::clone(&local.parts), identity, start, Box::new(machine)).await?;
+    Ok(())
+}
+
+async fn remove(local: &Arc<Local>, group: GroupId, has_log: bool) -> Result<(), ShardError> {
+    if has_log {
+        let (identity, phase) = local.parts.registry.begin_change(group, |_| true)?;
+        life::destroy(Arc::clone(&local.parts), identity, phase, None).await?;
+    }
+    // The member may have split until it stopped.
+    let Some(record) = local.record(group) else { return Ok(()) };
+    let remove = move |local: &Arc<Local>| {
+        stored_index(local, &record)?;
+        local.engine()?.remove(group, record.held())
+    };
+    local.call(Some(group), remove).await?;
+    local.table().remove(group);
+    Ok(())
+}

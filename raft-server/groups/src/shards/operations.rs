@@ -1,0 +1,230 @@
+//! The calls that begin a split, a merge or a move, and wait for its end.
+
+use std::time::Duration;
+
+use raft_core::{GroupId, NodeId};
+use raft_server_node::Origin;
+use tokio::time::{sleep, timeout};
+
+use super::error::ShardError;
+use super::format::{DONE, Request, encode};
+use super::handle::Shards;
+use super::keys::BOUNDARY_BYTES_MAX;
+use super::shard::{Activity, Shard};
+use super::steps::{Operation, Step};
+
+/// Operations. Call them at any member of the shard. Each waits for an earlier operation of the shard, and is safe to
+/// repeat. Once an operation has begun, the hosts finish it without the caller, also after crashes.
+impl Shards {
+    /// Gives the keys from `at` on to a new shard with the same members, and waits until that serves. It needs only a
+    /// quorum. A shard that ends at this key is a success.
+    ///
+    /// With `child: None` the new group's id is a hash, from 2^62 on. An id of your own must never have been used in the
+    /// cluster: this host can check only the ids that it has had.
+    ///
+    /// # Errors
+    /// When the shard is not here, the key is not inside of it, the id is in use, or the time is over.
+    pub async fn split(
+        &self,
+        group: GroupId,
+        at: &[u8],
+        child: Option<GroupId>,
+        time_max: Duration,
+    ) -> Result<(), ShardError> {
+        let work = async {
+            loop {
+                let shard = self.describe(group, time_max).await?;
+                let mut operation = None;
+                if shard.keys.ends_at(at) {
+                    if !matches!(shard.activity(), Some(Activity::Splitting(_))) {
+                        return Ok(());
+                    }
+                } else if !shard.keys.can_split_at(at) {
+                    return Err(ShardError::Invalid(format!(
+                        "shard {group} splits only at a key inside of {:?}, of at most {BOUNDARY_BYTES_MAX} bytes",
+                        shard.keys
+                    )));
+                } else {
+                    let (child, table) =
+                        (child.unwrap_or_else(|| derived_id(&shard)), self.local.table());
+                    // Another call may be making the same split.
+                    if table.shard(group) == Some(&shard)
+                        && table.unborn.get(&child) != Some(&group)
+                    {
+                        self.check_unused(&table, child)?;
+                        operation = Some(Operation::Split { at: at.to_vec(), child });
+                    }
+                }
+                self.begin(&shard, operation, time_max).await?;
+            }
+        };
+        self.within(group, time_max, work).await
+    }
+
+    /// Merges the shard that begins at `at`, the source, into the `target` that ends there. Both must have the same voters
+    /// and learners, and all of them must take part. The source refuses requests meanwhile. A target that has this key is a success.
+    ///
+    /// # Errors
+    /// When the shards are not here, not adjacent or not aligned, a member is unreachable, the merge is
+    /// [aborted](Self::abort), or the time is over.
+    pub async fn merge(
+        &self,
+        target: GroupId,
+        at: &[u8],
+        time_max: Duration,
+    ) -> Result<(), ShardError> {
+        let work = async {
+            let mut has_begun = false;
+            loop {
+                let shard = self.describe(target, time_max).await?;
+                let mut operation = None;
+                if shard.keys.can_split_at(at) {
+                    return Ok(());
+                } else if !shard.keys.ends_at(at) {
+                    return Err(ShardError::Invalid(format!(
+                        "shard {target} merges only at the end of its keys {:?}",
+                        shard.keys
+                    )));
+                } else if shard.is_idle() && has_begun {
+                    return Err(ShardError::Aborted(target));
+                } else if shard.is_idle() {
+                    operation = self.merge_with_next(&shard, at, time_max).await?;
+                }
+                has_begun |=
+                    self.begin(&shard, operation, time_max).await? || shard.merging().is_some();
+            }
+        };
+        self.within(target, time_max, work).await
+    }
+
+    /// Makes the host `to` a voter of a shard, and then removes the member on `from`, whose host deletes its data. `from`
+    /// may be down. Call it at a member that stays.
+    ///
+    /// # Errors
+    /// When the shard is not here, `from` is no member, `to` is not [listed](crate::GroupHost::set_peers), the move is
+    /// [aborted](Self::abort), or the time is over.
+    pub async fn move_member(
+        &self,
+        group: GroupId,
+        from: NodeId,
+        to: NodeId,
+        time_max: Duration,
+    ) -> Result<(), ShardError> {
+        let work = async {
+            let (mut has_begun, is_listed) =
+                (false, self.local.parts.watcher.wires.listed_peers().contains(&to));
+            loop {
+                let shard = self.describe(group, time_max).await?;
+                if shard.activity() == Some(Activity::Moving(from, to)) {
+                    has_begun = true;
+                } else if !shard.has(from) && shard.is_voter(to) {
+                    return Ok(());
+                } else if has_begun {
+                    return Err(ShardError::Aborted(group));
+                } else if !shard.has(from) || from == to || !(is_listed || shard.has(to)) {
+                    return Err(ShardError::Invalid(format!(
+                        "shard {group} cannot move from host {from} to host {to}: name a member, and another host that is listed"
+                    )));
+                }
+                has_begun |=
+                    self.begin(&shard, Some(Operation::Move { from, to }), time_max).await?;
+            }
+        };
+        self.within(group, time_max, work).await
+    }
+
+    /// Aborts the merge that has this shard as its target, or the shard's move, and waits until it has ended. Returns the
+    /// shard after that: the operation may have completed first. A split cannot be aborted.
+    ///
+    /// # Errors
+    /// When the shard is not here or is the source of the merge, or the time is over.
+    pub async fn abort(&self, group: GroupId, time_max: Duration) -> Result<Shard, ShardError> {
+        let work = async {
+            let mut shard = self.describe(group, time_max).await?;
+            if let Some(merge) = shard.frozen() {
+                return Err(ShardError::Invalid(format!(
+                    "shard {group} is the source of a merge: abort it at shard {}",
+                    merge.target
+                )));
+            }
+            let since = shard.since;
+            while shard.since == since && shard.change.is_some() {
+                let may_abort =
+                    shard.merging().is_some() || shard.moving().is_some_and(|it| !it.is_aborted);
+                self.take(group, may_abort.then_some(Step::Abort(since.index)), time_max).await?;
+                shard = self.describe(group, time_max).await?;
+            }
+            Ok(shard)
+        };
+        self.within(group, time_max, work).await
+    }
+
+    /// The source is read after the target. While the target keeps its version, no other shard can take the source.
+    async fn merge_with_next(
+        &self,
+        target: &Shard,
+        at: &[u8],
+        time_max: Duration,
+    ) -> Result<Option<Operation>, ShardError> {
+        let next = self.find(at).ok_or(ShardError::NotAligned(target.group))?;
+        let source = Box::new(self.describe(next.group, time_max).await?);
+        if !source.is_idle() {
+            return Ok(None);
+        }
+        if !target.is_aligned_with(&source) {
+            return Err(ShardError::NotAligned(target.group));
+        }
+        let is_away = |&host: &NodeId| {
+            host != self.local.node() && !self.local.parts.watcher.with(|it| it.is_connected(host))
+        };
+        target.members().find(is_away).map_or(Ok(Some(Operation::Merge { source })), |host| {
+            Err(ShardError::Unreachable(host))
+        })
+    }
+
+    async fn begin(
+        &self,
+        shard: &Shard,
+        operation: Option<Operation>,
+        time_max: Duration,
+    ) -> Result<bool, ShardError> {
+        let step = operation.filter(|_| shard.is_idle()).map(|it| Step::Begin(shard.version, it));
+        self.take(shard.group, step, time_max).await
+    }
+
+    /// Proposes the step if there is one, and pauses. Returns whether the step is known to have taken effect.
+    async fn take(
+        &self,
+        group: GroupId,
+        step: Option<Step>,
+        time_max: Duration,
+    ) -> Result<bool, ShardError> {
+        let mut is_taken = false;
+        if let Some(step) = step {
+            let reply = self
+                .node(group)?
+                .propose_within(encode(&Request::Step(step)).into(), time_max)
+                .await;
+            is_taken = reply.is_ok_and(|reply| reply.first() == Some(&DONE));
+        }
+        sleep(self.local.parts.settings.heartbeat_interval / 4).await;
+        Ok(is_taken)
+    }
+
+    async fn within<T>(
+        &self,
+        group: GroupId,
+        time_max: Duration,
+        work: impl Future<Output = Result<T, ShardError>>,
+    ) -> Result<T, ShardError> {
+        let activity = || self.local.table().shard(group).and_then(Shard::activity);
+        timeout(time_max, work)
+            .await
+            .unwrap_or_else(|_| Err(ShardError::TimedOut(group, activity())))
+    }
+}
+
+/// A version of a shard splits at most once.
+fn derived_id(parent: &Shard) -> GroupId {
+    GroupId(Origin::of(&encode(&(parent.version, parent.group, parent.history))).0 >> 1)
+}

@@ -1,0 +1,85 @@
+//! The task that attends to the shards of a host.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft_core::GroupId;
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::duties::{attend, send_notes};
+use super::local::Local;
+use crate::unpoisoned::lock;
+
+/// The members that are attended to at a time.
+const ATTENDED_MAX: usize = 256;
+/// The members that one sweep looks at.
+const SWEPT_MAX: usize = 1_024;
+
+/// Runs until the host stops. The host waits for it, until `closing` is dropped.
+pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
+    let (local, settings) = (&local, &local.parts.settings);
+    let [mut retries, mut sweeps] = [settings.heartbeat_interval, settings.election_timeout_min]
+        .map(|time| {
+            let mut ticks =
+                interval(time.clamp(Duration::from_millis(1), Duration::from_secs(3_600)));
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticks
+        });
+    let has_due = Arc::clone(&local.table().has_due);
+    let (mut busy, mut waiting, mut swept) = (BTreeSet::new(), BTreeSet::new(), GroupId(0));
+    let mut attending = FuturesUnordered::new();
+    loop {
+        while busy.len() < ATTENDED_MAX
+            && let Some(group) = local.table().take_due(&busy)
+        {
+            busy.insert(group);
+            attending.push(async move { (group, attend(local, group).await) });
+        }
+        tokio::select! {
+            biased;
+            _ = closing.changed() => break,
+            _ = retries.tick() => {
+                let mut table = local.table();
+                table.asked.clear();
+                mem::take(&mut waiting).into_iter().for_each(|group| table.wake(group));
+            }
+            _ = sweeps.tick() => swept = sweep(local, swept),
+            Some((group, waits)) = attending.next() => {
+                busy.remove(&group);
+                waiting.extend(waits.then_some(group));
+            }
+            () = has_due.notified() => {}
+        }
+    }
+    while attending.next().await.is_some() {}
+    let engine = lock(&local.engine).take();
+    drop(engine);
+}
+
+/// Has the members ask around that may have been removed or merged away. Wakes no group. Returns where to continue.
+fn sweep(local: &Local, from: GroupId) -> GroupId {
+    let members = Vec::from_iter(
+        local
+            .table()
+            .members
+            .range(from..)
+            .take(SWEPT_MAX + 1)
+            .map(|(&group, it)| (group, it.is_superseded || it.record.shard.change.is_some())),
+    );
+    for &(group, is_changing) in members.iter().take(SWEPT_MAX) {
+        let handle = local.parts.registry.handle(group);
+        // A learner keeps its last leader. It accepts outsiders after a long time without contact.
+        let is_lost =
+            local.parts.watcher.slots.get(group).is_some_and(|it| it.state().accepts_outsiders);
+        if is_changing || is_lost || handle.is_none_or(|it| it.leadership().leader.is_none()) {
+            send_notes(local, group, false);
+            local.table().wake(group);
+        }
+    }
+    members.get(SWEPT_MAX).map_or(GroupId(0), |next| next.0)
+}

@@ -1,0 +1,34 @@
+//! A group that begins at an entry of another group.
+
+use raft_core::{LogId, LogIndex, Membership};
+
+use crate::bootstrap::Bootstrap;
+use crate::history::record::{History, Recorded};
+use crate::history::{HistoryId, Origin, origin};
+use crate::new_cluster::NewCluster;
+
+/// The identity in the record of a membership.
+#[must_use]
+pub fn history_of(membership: &Membership) -> Option<HistoryId> {
+    Some(HistoryId(Recorded::read(&membership.record()?)?.history.id))
+}
+
+/// The first membership of a group that splits off at this index. It has the parent's members, incarnations, settings
+/// and agreements, and an established history that every member derives alike. `None` if the parent has no identity.
+#[must_use]
+pub fn child_membership(parent: &Membership, index: LogIndex) -> Option<Membership> {
+    let mut record = parent.record()?;
+    let Recorded { history, token, .. } = Recorded::read(&record)?;
+    let origin = Origin::of(&[history.id.to_le_bytes(), index.get().to_le_bytes()].concat());
+    let history = History { id: origin.0, index, earlier: Vec::new() };
+    Recorded { history, is_established: true, token, first_state: None }.write(&mut record).ok()?;
+    record.set(origin::NAME, &origin.to_string()).ok()?;
+    Some(parent.clone().with_record(&record))
+}
+
+/// Begins a log after the entry `split`, with a [`child_membership`]. The state machine must be durable at that entry. To
+/// the core it is a compacted log, so a majority elects its leader.
+#[must_use]
+pub const fn child_start(split: LogId, membership: Membership) -> NewCluster {
+    NewCluster { bootstrap: Bootstrap::after(split, membership) }
+}
