@@ -16,7 +16,9 @@ pub(crate) enum Request {
     Get(GroupId, Key),
     Write(GroupId, Key, Write),
     Split(GroupId, Key),
-    /// Creates a member that waits to be added.
+    /// Gives this shard the keys of the next one, which begins at this key.
+    Merge(GroupId, Key),
+    /// Has a host that has lost its disk look for this shard now.
     Join(GroupId),
     /// Replaces a voter. Send it to a member that stays.
     Move {
@@ -24,7 +26,7 @@ pub(crate) enum Request {
         from: NodeId,
         to: NodeId,
     },
-    /// Destroys a member. Send it only after `Move` has removed that member.
+    /// Succeeds once the host has destroyed the member that a move or a merge has removed.
     Destroy(GroupId),
     Explain,
 }

@@ -1,9 +1,9 @@
 //! A client, which finds the shard of a key and a host of that shard.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use raft_core::NodeId;
+use raft_core::{GroupId, NodeId};
 use raft_server_node::BoxError;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -21,15 +21,15 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Client {
     layout: Layout,
     rng: fastrand::Rng,
-    /// The first key of each shard that this client knows. Redirects add to it.
-    shards: BTreeSet<Key>,
+    /// The shard to try for the keys from each key on. Redirects correct it.
+    shards: BTreeMap<Key, GroupId>,
     /// Those without a request in progress.
     connections: BTreeMap<NodeId, TcpStream>,
 }
 
 impl Client {
     pub(super) fn new(layout: Layout, rng: fastrand::Rng) -> Self {
-        let shards = first_shards().map(|keys| keys.start).collect();
+        let shards = first_shards().map(|keys| (keys.start, group_at(keys.start))).collect();
         Self { layout, rng, shards, connections: BTreeMap::new() }
     }
 
@@ -44,7 +44,7 @@ impl Client {
         loop {
             turn = (turn + 1) % HOSTS.len();
             let host = HOSTS[turn];
-            let group = group_at(*self.shards.range(..=key).last().expect("a shard begins at 0"));
+            let group = *self.shards.range(..=key).last().expect("a shard begins at 0").1;
             let request =
                 write.map_or(Request::Get(group, key), |write| Request::Write(group, key, write));
             let began = Instant::now();
@@ -54,8 +54,8 @@ impl Client {
                 return Ok(Operation { key, write, began, outcome });
             } else if let (Response::Unknown, Some(_)) = (&response, write) {
                 return Ok(Operation { key, write, began, outcome: None });
-            } else if let Response::Reply(Reply::Redirect(keys)) = &response {
-                self.shards.insert(keys.end);
+            } else if let Response::Reply(Reply::Redirect(group)) = response {
+                self.shards.insert(key, group);
             }
             pause(first_began, host, request, &response).await?;
         }

@@ -16,6 +16,7 @@ use crate::output::say;
 use crate::protocol::{Request, Response};
 use crate::shard::{Key, Write, group_at};
 
+const NEIGHBOUR: Key = 6_000;
 const PARENT: Key = 7_000;
 const CHILD: Key = 7_500;
 
@@ -68,7 +69,6 @@ async fn change_under_load(
     say(&format!("split shard {parent}: the keys from {CHILD} on are in shard {child}"));
 
     processes.push(Process::start(layout, four, &[]).await?);
-    client.manage(four, Request::Join(child)).await?;
     client.manage(two, Request::Move { group: child, from: one, to: four }).await?;
     client.manage(one, Request::Destroy(child)).await?;
     load.expect_progress(&HOSTS).await?;
@@ -82,6 +82,13 @@ async fn change_under_load(
     processes.push(Process::start(layout, two, &[]).await?);
     load.expect_progress(&HOSTS).await?;
     say(&format!("restarted host {two}; it serves again"));
+
+    client.manage(one, Request::Merge(group_at(NEIGHBOUR), PARENT)).await?;
+    for host in FOUNDERS {
+        client.manage(host, Request::Destroy(parent)).await?;
+    }
+    load.expect_progress(&HOSTS).await?;
+    say(&format!("merged shard {parent} into shard {NEIGHBOUR}"));
     Ok(())
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
         .await?;
     join_when_added(&host);
     if !creates {
-        shards::recover(&host).await?;
+        shards::open(&host).await?;
     } else if shards::missing(&host, node).is_empty() {
         return Err(format!("host {node} has no shard to create: start it without `create`").into());
     } else {

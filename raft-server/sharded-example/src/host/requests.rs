@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId, PromoteWhen};
+use raft_core::GroupId;
 use raft_server_groups::GroupHost;
-use raft_server_node::typed::{TypedError, TypedHandle};
-use raft_server_node::{BoxError, MembershipInForce, NodeHandle, ProposeError};
+use raft_server_groups::shards::{KeyRange, Shards};
+use raft_server_node::typed::{decode, encode};
+use raft_server_node::{BoxError, Consistency};
 
 use super::shards;
 use crate::protocol::{Request, Response};
-use crate::shard::{Command, Key, Query, Reply, Shard, Write, group_at};
+use crate::shard::{Key, Reply, Write, group_at};
 
-/// How long one call of a group may take.
+/// How long one call of a shard may take.
 const TIME_MAX: Duration = Duration::from_secs(2);
 
 pub(super) async fn respond(host: &GroupHost, request: Request) -> Response {
@@ -20,65 +21,43 @@ pub(super) async fn respond(host: &GroupHost, request: Request) -> Response {
 
 /// After an error the request is safe to repeat.
 async fn execute(host: &GroupHost, request: Request) -> Result<Response, BoxError> {
+    let shards = shards::open(host).await?;
     match request {
-        Request::Get(group, key) => {
-            return Ok(Response::Reply(member(host, group)?.read(&Query::Get(key)).await?));
-        }
-        Request::Write(group, key, it) => return write(&member(host, group)?, key, it).await,
+        Request::Get(group, key) => return access(&shards, group, key, None).await,
+        Request::Write(group, key, write) => return access(&shards, group, key, Some(write)).await,
         Request::Explain => return Ok(Response::Explanation(host.explain().to_string())),
-        Request::Split(group, at) => split(host, group, at).await?,
-        Request::Join(group) => shards::join(host, group).await?,
-        Request::Move { group, from, to } => replace(member(host, group)?.node(), from, to).await?,
+        Request::Split(group, at) => {
+            // An id must never return. Before a shard's first split or merge, no key inside of it has named a group.
+            let is_first = shards.describe(group, TIME_MAX).await?.epoch == 0;
+            shards
+                .split(group, &at.to_be_bytes(), is_first.then(|| group_at(at)), TIME_MAX)
+                .await?;
+        }
+        Request::Merge(group, at) => shards.merge(group, &at.to_be_bytes(), TIME_MAX).await?,
+        Request::Move { group, from, to } => shards.move_member(group, from, to, TIME_MAX).await?,
+        Request::Join(group) => shards.discover(group),
         Request::Destroy(group) if host.is_destroyed(group) => {}
-        Request::Destroy(group) => host.destroy(group).await?,
+        Request::Destroy(group) => return Err(format!("shard {group} is not removed yet").into()),
     }
     Ok(Response::Reply(Reply::Done))
 }
 
-fn member(host: &GroupHost, group: GroupId) -> Result<TypedHandle<Shard>, BoxError> {
-    let node = host.group(group).ok_or_else(|| format!("shard {group} does not run here"))?;
-    Ok(TypedHandle::new(node).time_max(TIME_MAX))
-}
-
-async fn write(shard: &TypedHandle<Shard>, key: Key, write: Write) -> Result<Response, BoxError> {
-    use ProposeError::{Refused, Restoring, Stopped};
-    match shard.propose(&Command::Write(key, write)).await {
-        Ok(reply) => Ok(Response::Reply(reply)),
-        Err(TypedError::Node(error @ (Refused(_) | Restoring { .. } | Stopped))) => {
-            Err(error.into())
-        }
-        Err(_) => Ok(Response::Unknown),
+async fn access(
+    shards: &Shards,
+    group: GroupId,
+    key: Key,
+    write: Option<Write>,
+) -> Result<Response, BoxError> {
+    let keys = KeyRange::single(&key.to_be_bytes());
+    if let Some(other) = shards.find(&keys.start).filter(|shard| shard.group != group) {
+        return Ok(Response::Reply(Reply::Redirect(other.group)));
     }
-}
-
-/// Succeeds once the child serves, and the parent has dropped its copy.
-async fn split(host: &GroupHost, group: GroupId, at: Key) -> Result<(), BoxError> {
-    let parent = member(host, group)?;
-    let founders = parent.node().membership().borrow().membership.voters.clone();
-    if let Reply::Redirect(keys) = parent.propose(&Command::Split { at, founders }).await? {
-        return Err(format!("shard {group} has the keys {keys:?}, and cannot split at {at}").into());
-    }
-    // This read needs a leader, whose first election needs every founder.
-    member(host, group_at(at))?.read(&Query::Get(at)).await?;
-    parent.propose(&Command::Forget(group_at(at))).await?;
-    Ok(())
-}
-
-/// Requests the next change that replaces a voter. Succeeds once the last one is committed.
-async fn replace(node: &NodeHandle, from: NodeId, to: NodeId) -> Result<(), BoxError> {
-    let MembershipInForce { version, membership, .. } = node.membership().borrow().clone();
-    let change = if !membership.contains(to) {
-        MembershipChange::AddLearner { node: to, info: MemberInfo::default() }
-    } else if !membership.is_voter(to) {
-        MembershipChange::Promote { node: to, when: PromoteWhen::CaughtUp }
-    } else if membership.contains(from) {
-        MembershipChange::Remove { node: from }
-    } else if node.status().await.raft.if_version() == version {
-        return Ok(());
-    } else {
-        return Err("the removal is not committed yet".into());
+    let output = match write {
+        Some(write) => shards.propose(group, keys, &encode(&(key, write))?, TIME_MAX).await,
+        None => shards.read(group, keys, &encode(&key)?, Consistency::Linearizable, TIME_MAX).await,
     };
-    // The version keeps a delayed request from undoing a later change.
-    node.change_membership_within(change, Some(version), TIME_MAX).await?;
-    Err("the move has further steps".into())
+    match output {
+        Err(error) if error.may_take_effect() => Ok(Response::Unknown),
+        output => Ok(Response::Reply(Reply::Record(decode(&output?)?))),
+    }
 }
