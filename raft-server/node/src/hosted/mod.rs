@@ -10,8 +10,8 @@ pub use crate::log_task::LogTask;
 pub use crate::panic_message::panic_message;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
-pub use crate::snapshots::permits::SnapshotPermits;
 pub use crate::snapshots::gate::{Admission, SnapshotGate};
+pub use crate::snapshots::permits::SnapshotPermits;
 pub use child::{child_membership, child_start, history_of};
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, SpaceLevel, StartSchedule, Turn};

@@ -7,8 +7,8 @@ use std::{fmt, io};
 
 use raft_core::ports::SnapshotStore;
 
-use super::permits::SnapshotPermits;
 use super::gate::SnapshotGate;
+use super::permits::SnapshotPermits;
 use crate::disk_budget::DiskBudget;
 use crate::snapshot_error::TooLittleSpace;
 use crate::volume::Volume;
