@@ -28,6 +28,9 @@ const AGE_MAX: Duration = Duration::from_millis(500);
 /// So many groups fit into a reply.
 const LISTED_MAX: usize = 10_000;
 
+/// The last sample, and until when it is served.
+type Cached = (Arc<Sample>, Instant);
+
 #[derive(Debug)]
 pub(super) struct WatchedHost {
     pub(super) host: GroupHost,
@@ -36,8 +39,7 @@ pub(super) struct WatchedHost {
     certificate: TlsIdentity,
     started: Instant,
     history: History,
-    /// The last sample, and until when it is served.
-    sample: Arc<Mutex<Option<(Arc<Sample>, Instant)>>>,
+    sample: Arc<Mutex<Option<Cached>>>,
 }
 
 impl WatchedHost {
