@@ -42,7 +42,6 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
     let host = GroupHost::over_quic(&data, &tls, layout.peer_address(node))?
         .peers(peers.into())
         .sleep_after(Duration::from_millis(500))
-        .collect_removed(true)
         .start()
         .await?;
     let beside =
@@ -52,7 +51,6 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
         .http(beside(node, HTTP_PORT_OFFSET))
         .open(&host)
         .await?;
-    join_when_added(&host);
     if !creates {
         shards::open(&host).await?;
     } else if shards::missing(&host, node).is_empty() {
@@ -66,18 +64,6 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
         outcome = accept(&listener, &host) => outcome,
         reason = host.stopped() => Err(format!("host {node} has stopped: {reason}").into()),
     }
-}
-
-/// A decommission adds this host to shards that it does not have.
-fn join_when_added(host: &GroupHost) {
-    let (joining, runtime) = (host.clone(), tokio::runtime::Handle::current());
-    host.on_unknown_group(move |unknown| {
-        if unknown.is_from_leader {
-            let host = joining.clone();
-            // After a failure the shard is reported again.
-            runtime.spawn(async move { shards::join(&host, unknown.group).await });
-        }
-    });
 }
 
 async fn accept(listener: &TcpListener, host: &GroupHost) -> Result<(), BoxError> {
