@@ -195,9 +195,12 @@ impl Registry {
         lock(&self.state).groups.len()
     }
 
-    pub(crate) fn has_changes(&self) -> bool {
+    pub(crate) fn is_stop_delayed(&self) -> bool {
         !self.closing.is_closed()
-            || lock(&self.state).groups.values().any(|(_, phase)| matches!(phase, Phase::Changing))
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        lock(&self.state).groups.values().any(|(_, phase)| matches!(phase, Phase::Changing))
     }
 
     /// Refuses all further changes, and returns the groups that run.

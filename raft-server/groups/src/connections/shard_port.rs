@@ -11,6 +11,9 @@ pub(crate) trait ShardPort: Any + Send + Sync {
     /// Whether this group is a shard.
     fn has(&self, group: GroupId) -> bool;
 
+    /// Whether it takes part in a split, a merge or a move.
+    fn is_busy(&self, group: GroupId) -> bool;
+
     fn gate(self: Arc<Self>, group: GroupId) -> Arc<dyn SnapshotGate>;
 
     /// A peer has sent a message for a group that does not run here.

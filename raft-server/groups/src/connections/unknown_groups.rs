@@ -69,6 +69,10 @@ impl UnknownGroups {
     }
 
     pub(crate) fn on_election_timeout(&self, absent: Vec<AbsentMember>) {
+        if let Some(shards) = self.shard_port() {
+            absent.iter().for_each(|member| shards.on_unknown_group(member.group, member.leader));
+        }
+
         let reported = std::mem::take(&mut *lock(&self.reported));
         let led = reported
             .into_iter()

@@ -13,6 +13,8 @@ use super::space::{FreesSpace, Space};
 /// The log writes about this fraction of the reserve in one batch, and between two samples. Cleaning leaves as much
 /// free, for votes and tombstones.
 const RESERVE_PARTS: u64 = 16;
+/// The most free space that the log cleaner leaves to other writes.
+const KEPT_BYTES_MAX: u64 = 16 << 20;
 /// A tiny reserve must not cause a sync for each change.
 const BATCH_BYTES_MIN: u64 = 128 << 10;
 
@@ -78,7 +80,8 @@ impl Disk {
     }
 
     pub(super) fn limit_cleaning(&self, log: &mut SharedLog) {
-        let kept_bytes = self.space.reserve_bytes / RESERVE_PARTS;
+        // On a full disk the cleaner has only what the reserve file has freed.
+        let kept_bytes = (self.space.reserve_bytes / RESERVE_PARTS).min(KEPT_BYTES_MAX);
         log.set_room(self.room_bytes.saturating_sub(kept_bytes), self.space.is_low());
     }
 

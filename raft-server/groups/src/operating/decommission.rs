@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use raft_core::{
     GroupId, MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, Participation,
-    PromoteWhen, Refusal,
+    PromoteWhen, ReadConsistency, Refusal,
 };
 use raft_server_node::{ChangeMembershipError, NodeHandle};
 use tokio::time::{Instant, sleep, timeout};
@@ -53,7 +53,7 @@ impl Decommission {
         &self,
         group: GroupId,
         membership: &Membership,
-        is_connected: impl Fn(NodeId) -> bool,
+        takes_members: impl Fn(NodeId) -> bool,
     ) -> Result<MembershipChange, String> {
         let (voters, wanted) = (membership.voters.len(), self.voters);
         if !membership.voters.contains(&self.host) || voters - 1 == wanted {
@@ -61,7 +61,8 @@ impl Decommission {
         }
         if voters != wanted {
             return Err(format!(
-                "it has {voters} voters, so repeat with that number in place of {wanted}"
+                "it has {voters} voters, so repeat with that number in place of {wanted} once no larger group remains: \
+                 a group with one voter more gets no replacement"
             ));
         }
         let candidates =
@@ -69,8 +70,8 @@ impl Decommission {
         if let Some(node) = first_voter(group, &candidates, |it| membership.contains(it)) {
             return Ok(MembershipChange::Promote { node, when: PromoteWhen::Now });
         }
-        let node = first_voter(group, &candidates, is_connected)
-            .ok_or("name a replacement that is connected, and is not a voter of the group")?;
+        let node = first_voter(group, &candidates, takes_members)
+            .ok_or("name a replacement that is connected, does not drain, has space, and is not a voter of the group")?;
         Ok(MembershipChange::AddLearner { node, info: MemberInfo::default() })
     }
 }
@@ -126,12 +127,32 @@ impl GroupHost {
         all.into_iter().map(|(group, _)| group).collect()
     }
 
+    /// A move would count the same new voter as this, and a split needs the members that have committed it.
+    async fn is_busy_shard(&self, member: &NodeHandle) -> bool {
+        let group = member.identity().group;
+        let Some(shards) = self.parts().unknown.shard_port().filter(|it| it.has(group)) else {
+            return false;
+        };
+        member.read_barrier(ReadConsistency::Linearizable).await.is_err() || shards.is_busy(group)
+    }
+
     async fn leave_group(&self, group: GroupId, plan: &Decommission, report: impl Fn(String)) {
         let parts = self.parts();
         let patience =
             parts.settings.election_timeout_min.saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
         let is_connected =
             |host| host == parts.identity.node || parts.watcher.with(|it| it.is_connected(host));
+        // A host that drains states that it leads the most groups. It may have been decommissioned a moment ago.
+        let takes_members = |host| {
+            if host == parts.identity.node {
+                !parts.is_draining()
+            } else {
+                parts.watcher.with(|it| {
+                    it.peers()
+                        .any(|(peer, led)| peer == host && led.is_some_and(|it| it < u64::MAX))
+                })
+            }
+        };
         let mut responded = Instant::now();
         while responded.elapsed() < patience {
             let Some(member) = self.group(group) else {
@@ -145,8 +166,10 @@ impl GroupHost {
             }
             if raft.membership.is_joint() || !raft.membership.contains(plan.host) {
                 report("its member here waits for a membership, or was never added".to_owned());
+            } else if self.is_busy_shard(&member).await {
+                report("it has no quorum, or is in a split, a merge or a move: wait for that, or abort it".to_owned());
             } else {
-                let change = match plan.step(group, &raft.membership, is_connected) {
+                let change = match plan.step(group, &raft.membership, takes_members) {
                     Ok(change) => change,
                     Err(reason) => return report(reason),
                 };

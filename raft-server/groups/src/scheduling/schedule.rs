@@ -150,8 +150,10 @@ impl Schedule for GroupSchedule {
         self.scheduler.space.level()
     }
 
+    /// A move frees space, and a frozen shard accepts no deletion.
     fn frees_space(&self, command: &[u8]) -> bool {
-        self.scheduler.space.frees_space.as_ref().is_some_and(|selects| selects(command))
+        crate::shards::is_step(command)
+            || self.scheduler.space.frees_space.as_ref().is_some_and(|selects| selects(command))
     }
 }
 

@@ -138,6 +138,11 @@ pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(value, [MAGIC, &[VERSION]].concat()).expect("postcard supports these types")
 }
 
+/// Whether a command is a step of a split, a merge or a move.
+pub(crate) fn is_step(command: &[u8]) -> bool {
+    matches!(decode(command), Ok((Request::Step(_), [])))
+}
+
 /// A value and the bytes after it.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), StorageFailure> {
     let body = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION]));

@@ -20,6 +20,10 @@ impl ShardPort for Local {
         self.table().members.contains_key(&group)
     }
 
+    fn is_busy(&self, group: GroupId) -> bool {
+        self.table().shard(group).is_some_and(|shard| shard.activity().is_some())
+    }
+
     fn gate(self: Arc<Self>, group: GroupId) -> Arc<dyn SnapshotGate> {
         Arc::new(Gate { local: self, group })
     }

@@ -180,7 +180,11 @@ async fn stop_groups(parts: &Parts, running: &[NodeHandle]) -> bool {
     let began = Instant::now();
     // With a budget, each poll would end a few of them and visit all others.
     join_all(running.iter().map(|group| unconstrained(group.shutdown()))).await;
-    let is_busy = || parts.registry.has_changes() || parts.machine.has_workers();
+    let is_busy = || {
+        parts.registry.is_stop_delayed()
+            || parts.registry.has_changes()
+            || parts.machine.has_workers()
+    };
     while is_busy() {
         if began.elapsed() > parts.limits.shutdown_time_max {
             return false;

@@ -149,3 +149,24 @@ async fn invalid_requests_change_nothing() {
     world.member(1, LEFT).propose_within("no request of a shard".into(), PATIENCE).await.unwrap();
     world.expect(1, LEFT, b"a").await;
 }
+
+/// Both would count host 4 as their new voter.
+#[tokio::test]
+async fn decommission_waits_for_a_move_and_keeps_three_voters() {
+    let world = World::new().await;
+    world.drop_messages(|message| message.to == NodeId(4));
+    let (shards, from, to) = (world.at(1), NodeId(3), NodeId(4));
+    let plan = raft_server_groups::Decommission::new(NodeId(2), 3).replacements([from, to]);
+    let (moved, decommissioned) =
+        tokio::join!(shards.move_member(LEFT, from, to, PATIENCE), async {
+            until("the move has a learner", || {
+                world.member(1, LEFT).committed_membership().contains(to)
+            })
+            .await;
+            world.drop_messages(|_| false);
+            tokio::time::timeout(PATIENCE, world.host(1).decommission(&plan, 2 * PATIENCE)).await
+        });
+    moved.unwrap();
+    decommissioned.unwrap().unwrap();
+    assert_eq!(world.member(1, LEFT).committed_membership().voters, voters([1, 3, 4]).voters);
+}
