@@ -111,3 +111,86 @@ fn begin(shard: &mut Shard, operation: &Operation) -> Option<Change> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use raft_core::Term;
+
+    use super::super::keys::KeyRange;
+    use super::*;
+
+    fn members(count: u64) -> Membership {
+        let mut membership = Membership::of_voters((1..=count).map(NodeId));
+        for node in membership.members() {
+            membership.nodes.entry(node).or_default().incarnation = Some(Incarnation(1));
+        }
+        membership
+    }
+
+    fn next_id(shard: &Shard) -> LogId {
+        LogId::new(Term(1), shard.version.next())
+    }
+
+    fn after(shard: &Shard, step: &Step) -> Option<Shard> {
+        after_step(shard, step, next_id(shard))
+    }
+
+    /// A target that has begun a merge, and its source.
+    fn merging() -> (Shard, Shard, Merge) {
+        let shard = |group, keys| Shard {
+            history: Some(group),
+            ..Shard::new(GroupId(group), keys, LogId::FIRST_STATE, &members(2))
+        };
+        let (target, source) =
+            (shard(1, KeyRange::new(b"a", b"m")), shard(2, KeyRange::new(b"m", b"z")));
+        let operation = Operation::Merge { source: Box::new(source.clone()) };
+        let target = after(&target, &Step::Begin(target.version, operation)).unwrap();
+        let merge = target.merging().unwrap();
+        (target, source, merge)
+    }
+
+    /// The target has ended the attempt by then, so nothing would thaw the source.
+    #[test]
+    fn freeze_that_arrives_after_the_thaw_has_no_effect() {
+        let (_, source, merge) = merging();
+        let thawed = after(&source, &Step::Thaw(merge)).unwrap();
+        assert_eq!(after(&thawed, &Step::Freeze(merge)), None);
+    }
+
+    #[test]
+    fn merge_needs_one_report_of_each_member_for_this_attempt() {
+        let (target, _, merge) = merging();
+        let ready =
+            |merge, node, incarnation| Step::Ready(merge, NodeId(node), Incarnation(incarnation));
+        let target = after(&target, &ready(merge, 1, 1)).unwrap();
+        let earlier = Merge { attempt: LogIndex::ZERO, ..merge };
+        for step in [ready(merge, 1, 1), ready(merge, 2, 2), ready(earlier, 2, 1)] {
+            assert_eq!(after(&target, &step), None);
+        }
+        let merged = after(&target, &ready(merge, 2, 1)).unwrap();
+        assert_eq!(merged.keys, KeyRange::new(b"a", b"z"));
+        assert_eq!(after(&merged, &Step::Abort(merge.attempt)), None);
+    }
+
+    #[test]
+    fn only_other_members_abort_a_merge() {
+        let (target, _, merge) = merging();
+        let with = |count| after_membership(&target, &members(count), next_id(&target)).change;
+        assert_eq!(with(2), target.change);
+        assert_eq!(with(3), Some(Change::Aborting(merge)));
+    }
+
+    #[test]
+    fn joint_membership_delays_a_split_and_a_lagging_parent_does_not_supersede_its_child() {
+        let (_, parent, _) = merging();
+        let split =
+            Step::Begin(parent.version, Operation::Split { at: b"p".into(), child: GroupId(3) });
+        assert_eq!(after(&Shard { is_joint: true, ..parent.clone() }, &split), None);
+        let child = Shard {
+            group: GroupId(3),
+            keys: KeyRange::new(b"p", b"z"),
+            ..after(&parent, &split).unwrap()
+        };
+        assert!(!parent.supersedes(&child));
+    }
+}
