@@ -248,11 +248,12 @@ incidents: server ## Provoke four incidents on real nodes; check that their reco
 dashboard-pictures: server ## Take pictures of the dashboard of real nodes; needs Chromium and Python 3.11
 	@scripts/dashboard_pictures.py "$(SERVER)" "$(TARGET_DIR)/dashboard"
 
-swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds, as many with an operator who makes mistakes, and hosts of many groups with a quarter of them
+swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds, as many with an operator who makes mistakes, and hosts of many groups and of shards with a quarter of them
 	$(CARGO) build --workspace --bin raft-testkit
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
 
 mutants: mutants-listed mutants-generated ## Show which mistakes in raft-core and in its host the tests find
 

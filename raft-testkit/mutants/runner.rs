@@ -1,6 +1,6 @@
 //! `mutant SECONDS KIND`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
-//! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, and 4
-//! for the runs with an operator. Prints the seed, the events before it, the CPU time and the violated rule.
+//! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, 4
+//! for the runs with an operator, and 5 for shards. Prints the seed, the events before it, the CPU time and the violated rule.
 //!
 //! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
 
@@ -10,7 +10,7 @@ mod controlled;
 
 use std::ops::Range;
 
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm};
 use raft_testkit::replay::{IncidentKind, Replay};
 use raft_testkit::swarm::Swarm;
 
@@ -40,7 +40,7 @@ fn main() {
 fn search() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
-    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator];
+    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards];
     let run = kinds[arguments.next().unwrap() as usize];
     let mut events = 0;
     for from in (0..).step_by(SEEDS as usize) {
@@ -76,6 +76,11 @@ fn run_nodes(seeds: Range<u64>) -> Searched {
 
 fn run_groups(seeds: Range<u64>) -> Searched {
     let (statistics, failure) = GroupSwarm::of_seeds(seeds).search();
+    (statistics.count("messages"), failure.map(|failure| (failure.seed, failure.violation)))
+}
+
+fn run_shards(seeds: Range<u64>) -> Searched {
+    let (statistics, failure) = ShardSwarm::of_seeds(seeds).search();
     (statistics.count("messages"), failure.map(|failure| (failure.seed, failure.violation)))
 }
 

@@ -29,6 +29,8 @@ mod scenario_grammar;
 mod scenario_registry;
 mod seeds;
 mod service;
+#[cfg(feature = "nodes")]
+mod shard_swarm;
 mod swarm;
 mod trace;
 #[cfg(feature = "nodes")]

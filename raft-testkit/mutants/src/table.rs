@@ -30,6 +30,9 @@ pub(crate) struct Mutant {
     /// Whether it is made in a host of many groups, so that those have to run.
     #[serde(default)]
     pub(crate) in_groups: bool,
+    /// Whether it is made in a split, a merge or a move, so that shards have to run.
+    #[serde(default)]
+    pub(crate) in_shards: bool,
     /// Whether it is made in the life cycle of a cluster, so that an operator has to make mistakes.
     #[serde(default)]
     pub(crate) in_life_cycle: bool,

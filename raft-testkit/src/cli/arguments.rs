@@ -77,6 +77,9 @@ pub(crate) enum Command {
         /// Runs nodes and hosts with an operator who makes mistakes.
         #[arg(long, conflicts_with_all = ["cores", "groups"])]
         operator: bool,
+        /// Runs shards that split, merge and move.
+        #[arg(long, conflicts_with_all = ["cores", "groups", "operator"])]
+        shards: bool,
     },
     /// Carries out the plan of a random run of whole nodes, which `swarm` writes for a run that fails.
     Repeat {

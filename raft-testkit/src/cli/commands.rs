@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm};
 use raft_testkit::script::{self, RunError};
 use raft_testkit::swarm::Swarm;
 use raft_testkit::trace::format::Format;
@@ -42,6 +42,7 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
         Command::Swarm { seeds, operator: true, .. } => swarm_with_operator(seeds),
+        Command::Swarm { seeds, shards: true, .. } => swarm_of_shards(seeds),
         Command::Swarm { seeds, groups: true, .. } => swarm_of_groups(seeds),
         Command::Swarm { seeds, cores: false, .. } => swarm(seeds),
         Command::Swarm { seeds, cores: true, .. } => swarm_of_cores(seeds),
@@ -79,6 +80,16 @@ fn swarm_of_groups(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
     let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
     output::print_error(&format!("{failure}traces:\n{}", paths.join("\n")));
     Ok(ExitCode::FAILURE)
+}
+
+fn swarm_of_shards(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
+    let (statistics, failure) = ShardSwarm::of_seeds(seeds).search();
+    if let Some(failure) = failure {
+        output::print_error(&failure.to_string());
+        return Ok(ExitCode::FAILURE);
+    }
+    output::print(&statistics.to_string()).map_err(CommandError::Output)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn swarm_with_operator(seeds: Range<u64>) -> Result<ExitCode, CommandError> {

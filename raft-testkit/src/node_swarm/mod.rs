@@ -132,7 +132,7 @@ mod wire_records;
 mod workload;
 
 pub use self::conditions::Conditions;
-pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm};
+pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm, ShardSwarm};
 pub use self::inputs::NodeInputs;
 pub use self::life_cycle::{OperatorFailure, OperatorStatistics, OperatorSwarm};
 #[cfg(feature = "quic")]

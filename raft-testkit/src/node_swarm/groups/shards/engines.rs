@@ -1,0 +1,163 @@
+//! The data of the runs: a list of numbers for each key, in memory or in one engine for all shards of a host.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StorageFailure};
+use raft_core::{GroupId, LogId, LogIndex};
+use raft_server_groups::shards::{
+    KeyRange, MemoryShard, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
+};
+use raft_server_node::typed::{TypedMachine, decode, encode};
+use serde::{Deserialize, Serialize};
+
+/// The keys are the single bytes below this.
+pub(super) const KEYS: u8 = 8;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Lists(BTreeMap<u8, Vec<u64>>);
+
+/// One key space for all shards of a host. Clones are the same engine.
+#[derive(Clone, Default)]
+pub(super) struct SharedEngine(Arc<Mutex<Disk>>);
+
+#[derive(Default)]
+struct Disk {
+    written: Contents,
+    synced: Contents,
+}
+
+#[derive(Clone, Default)]
+struct Contents {
+    lists: Lists,
+    shards: BTreeMap<GroupId, StoredShard>,
+}
+
+struct SharedMachine {
+    engine: SharedEngine,
+    group: GroupId,
+    staged: Lists,
+}
+
+impl TypedMachine for Lists {
+    /// Appends a number to the list of a key, and returns its length.
+    type Command = (u8, u64);
+    type Output = u64;
+    type Query = u8;
+    type Answer = Vec<u64>;
+
+    fn execute(&mut self, (key, number): (u8, u64)) -> u64 {
+        let list = self.0.entry(key).or_default();
+        list.push(number);
+        list.len() as u64
+    }
+
+    fn answer(&self, key: u8) -> Vec<u64> {
+        self.0.get(&key).cloned().unwrap_or_default()
+    }
+}
+
+impl MemoryShard for Lists {
+    fn split_off(&mut self, at: &[u8]) -> Self {
+        Self(self.0.split_off(&at[0]))
+    }
+
+    fn append(&mut self, next: Self) {
+        self.0.extend(next.0);
+    }
+}
+
+impl SharedEngine {
+    pub(super) fn lose_unsynced(&self) {
+        let disk = &mut *self.disk();
+        disk.written = disk.synced.clone();
+    }
+
+    /// The keys with data.
+    pub(super) fn keys(&self) -> Vec<u8> {
+        self.disk().written.lists.0.keys().copied().collect()
+    }
+
+    fn sync_after<T>(&self, write: impl FnOnce(&mut Contents) -> T) -> T {
+        let disk = &mut *self.disk();
+        let result = write(&mut disk.written);
+        disk.synced = disk.written.clone();
+        result
+    }
+
+    fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ShardEngine for SharedEngine {
+    fn list(&self) -> Result<Vec<GroupId>, StorageFailure> {
+        Ok(self.sync_after(|it| it.shards.keys().copied().collect()))
+    }
+
+    fn stored(&self, group: GroupId) -> Result<Option<StoredShard>, StorageFailure> {
+        Ok(self.disk().written.shards.get(&group).cloned())
+    }
+
+    fn open(&self, group: GroupId) -> Result<Box<dyn ShardMachine>, StorageFailure> {
+        Ok(Box::new(SharedMachine { engine: self.clone(), group, staged: Lists::default() }))
+    }
+
+    fn remove(&self, group: GroupId, keys: Option<&KeyRange>) -> Result<(), StorageFailure> {
+        self.sync_after(|it| {
+            it.lists.0.retain(|&key, _| keys.is_none_or(|keys| !keys.contains(&[key])));
+            it.shards.remove(&group);
+        });
+        Ok(())
+    }
+}
+
+impl ShardMachine for SharedMachine {
+    fn execute(&mut self, _: LogId, command: &Bytes, _: &Shard) -> Result<Bytes, ApplyError> {
+        let key = command[0];
+        self.staged.0.entry(key).or_insert_with(|| self.engine.disk().written.lists.answer(key));
+        self.staged.execute_encoded(command)
+    }
+
+    fn answer(&mut self, query: &Bytes, _: &Shard) -> Result<Bytes, QueryError> {
+        self.engine.disk().written.lists.answer_encoded(query)
+    }
+
+    fn commit(&mut self, applied: LogIndex) -> Result<(), StorageFailure> {
+        let written = &mut self.engine.disk().written;
+        written.lists.0.append(&mut self.staged.0);
+        written.shards.entry(self.group).and_modify(|it| it.applied = applied);
+        Ok(())
+    }
+
+    fn store(
+        &mut self,
+        own: StoredShard,
+        transition: Transition<'_>,
+    ) -> Result<(), StorageFailure> {
+        self.engine.sync_after(|it| {
+            let other = match transition {
+                Transition::None => None,
+                Transition::Split { child: other, .. } | Transition::Merge { source: other } => {
+                    Some(other)
+                }
+                Transition::Restore { cleared, data, source, .. } => {
+                    self.staged =
+                        decode(&data.read_to_end(usize::MAX)?).map_err(StorageFailure::of)?;
+                    it.lists.0.retain(|&key, _| !cleared.contains(&[key]));
+                    source
+                }
+            };
+            it.lists.0.append(&mut self.staged.0);
+            it.shards.extend(other.into_iter().chain([(self.group, own)]));
+            Ok(())
+        })
+    }
+
+    fn capture(&mut self, keys: &KeyRange) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        let mut lists = self.engine.disk().written.lists.clone();
+        lists.0.retain(|&key, _| keys.contains(&[key]));
+        Ok(Box::new(encode(&lists).map_err(StorageFailure::of)?))
+    }
+}

@@ -1,0 +1,10 @@
+//! Random runs of shards that split, merge and move.
+
+mod aftermath;
+mod checked;
+mod engines;
+mod hosts;
+mod requests;
+mod run;
+
+pub use run::ShardSwarm;
