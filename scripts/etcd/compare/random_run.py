@@ -13,6 +13,8 @@ from members import encode
 
 REQUESTS_PER_WATCH = 250
 REQUESTS_PER_PROGRESS_LINE = 10_000
+# raft-server refuses a longer body unread, so it cannot state the decoded size as etcd does.
+JSON_BYTES_MAX = 3 << 20
 DIFFERENCES_MAX = 20
 ALL_KEYS = {"key": encode(b"\0"), "range_end": OPEN_END}
 # A member of etcd responds to these from its own state, which may be behind.
@@ -37,7 +39,10 @@ class RandomRun:
             self.sent += 1
             if extra_write and self.sent == (count + 1) // 2:
                 self.ours[0].call("kv/put", {"key": encode(b"extra")})
-            self.exchange(*self.generator.request())
+            path, request = self.generator.request()
+            while len(json.dumps(request)) > JSON_BYTES_MAX:
+                path, request = self.generator.request()
+            self.exchange(path, request)
             if (self.sent % REQUESTS_PER_WATCH == 0 or self.sent == count) and not self.has_diverged:
                 self.compare_watch(self.generator.watch())
                 self.exchange("kv/range", ALL_KEYS)
