@@ -76,7 +76,8 @@ impl Table {
             member.begun_at = Instant::now();
         }
         member.record = record;
-        self.unborn.remove(&group);
+        // A parent whose split has failed may skip it by a snapshot. The host then has to join the child.
+        self.unborn.retain(|_, parent| *parent != group);
         self.wake(group);
     }
 
