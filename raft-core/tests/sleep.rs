@@ -183,7 +183,7 @@ fn entries_that_are_not_durable_are_not_released() {
 fn host_that_vouches_keeps_the_roles_and_confirms_no_read() {
     let mut hosts = Hosts::new(None);
     let read = |consistency| Input::Read { requests: vec![RequestId(1)], consistency };
-    hosts.step(1, read(ReadConsistency::Linearizable));
+    hosts.step(0, read(ReadConsistency::Linearizable));
     assert!(matches!(hosts.outcomes.pop(), Some(Outcome::ReadReady { .. })));
     (hosts.cut_off, hosts.now) = (Some(0), hosts.now.after(HOUR));
     for at in [1, 0] {
