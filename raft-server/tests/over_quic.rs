@@ -154,7 +154,8 @@ async fn host_explains_and_reloads_its_certificate_and_keeps_its_reserve() {
     let (site, other) = (Site::new(), Site::new());
     let full = QuicOptions::default().reserve_bytes(u64::MAX);
     let one = GroupHost::over_quic_with(&site.data(1), &site.tls(1), ANY_PORT, full).unwrap();
-    let one = one.snapshot_options(|options| options).start().await.unwrap();
+    // Only the snapshots keep that reserve: the log would refuse the write.
+    let one = one.reserve_bytes(0).snapshot_options(|options| options).start().await.unwrap();
     let two = GroupHost::over_quic(&other.data(2), &other.tls(2), ANY_PORT).unwrap();
     let (hosts, voters) = ([one, two.start().await.unwrap()], [1, 2].map(NodeId));
     let address = |host: &GroupHost| host.local_address().unwrap().to_string();
