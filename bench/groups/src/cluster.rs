@@ -32,6 +32,7 @@ pub(crate) enum System {
     Sleeping,
     /// One with `sleep_after` that does not spread the leaders.
     SleepingWithoutSpreading,
+    BareCores,
     Dragonboat,
 }
 
@@ -117,6 +118,7 @@ impl<'a> Cluster<'a> {
             System::Awake => self.group_host(&["--keep-leaders"]),
             System::Sleeping => self.group_host(&["--sleep"]),
             System::SleepingWithoutSpreading => self.group_host(&["--sleep", "--keep-leaders"]),
+            System::BareCores => self.group_host(&["--floor"]),
             System::Dragonboat => self.dragonboat_host()?,
         };
         let addresses: Vec<_> = self.ports.udp().map(|address| address.to_string()).collect();

@@ -5,7 +5,10 @@ use std::num::NonZero;
 use std::path::PathBuf;
 use std::thread;
 
+use anyhow::Context;
 use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
+use raft_core::NodeId;
+use raft_core::ports::PeerAddress;
 
 /// Measures three hosts of many groups, and prints a table with a row for each goal.
 #[derive(Parser)]
@@ -25,7 +28,7 @@ pub(crate) struct Options {
     /// The groups of the rows `idle`, `memory`, `restart` and `failover`.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u64).range(1..))]
     pub(crate) idle_groups: u64,
-    /// The groups of the row `active`.
+    /// The groups of the rows `active` and `floor`.
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(1..))]
     pub(crate) active_groups: u64,
     /// The groups of the row `dragonboat`.
@@ -55,6 +58,8 @@ pub(crate) struct Options {
 pub(crate) enum Row {
     /// Writes to many groups, beside those to one.
     Active,
+    /// The same writes, beside bare cores over the same log and transport.
+    Floor,
     /// Writes to fewer groups, beside dragonboat.
     Dragonboat,
     /// CPU time and elections of groups that sleep.
@@ -97,6 +102,24 @@ pub(crate) struct HostOptions {
     /// Does not spread the leaders.
     #[arg(long)]
     pub(crate) keep_leaders: bool,
+    /// Runs bare cores in place of a host.
+    #[arg(long)]
+    pub(crate) floor: bool,
+}
+
+impl HostOptions {
+    /// All hosts, with this one.
+    pub(crate) fn peers(&self) -> Vec<PeerAddress> {
+        (1..)
+            .zip(&self.addresses)
+            .map(|(node, it)| PeerAddress::new(NodeId(node), it.to_string()))
+            .collect()
+    }
+
+    pub(crate) fn listen(&self) -> anyhow::Result<SocketAddr> {
+        let own = (1..).zip(&self.addresses).find(|&(node, _)| node == self.node);
+        own.map(|(_, &address)| address).context("no address")
+    }
 }
 
 impl Options {

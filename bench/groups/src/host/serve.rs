@@ -5,7 +5,6 @@ use std::{fs, io, process, thread};
 
 use anyhow::{Context, anyhow};
 use raft_core::NodeId;
-use raft_core::ports::PeerAddress;
 use raft_server_groups::{GroupHost, HostLimits};
 use raft_server_protocol::certificates::node_files;
 use serde_json::to_string as json;
@@ -13,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::clients::Clients;
+use super::floor::Floor;
 use super::groups::Groups;
 use super::writers::Writers;
 use crate::control::{Ready, Request};
@@ -44,6 +44,18 @@ async fn serve(
     options: &HostOptions,
     mut lines: mpsc::UnboundedReceiver<String>,
 ) -> anyhow::Result<()> {
+    fs::create_dir_all(&options.data)?;
+    if options.floor {
+        let mut floor = Floor::start(options)?;
+        println!("{}", json(&Ready { description: "bare cores".into() })?);
+        while let Some(line) = lines.recv().await {
+            println!(
+                "{}",
+                timeout(REQUEST_TIME_MAX, floor.respond(serde_json::from_str(&line)?)).await??
+            );
+        }
+        return Ok(());
+    }
     let host = start(options).await?;
     let nodes = (1..).map(NodeId).take(options.addresses.len()).collect();
     let groups = Groups { host: host.clone(), node: NodeId(options.node), nodes };
@@ -59,16 +71,12 @@ async fn serve(
 }
 
 async fn start(options: &HostOptions) -> anyhow::Result<GroupHost> {
-    let hosts = (1..).map(NodeId).zip(&options.addresses);
-    let node = NodeId(options.node);
-    let (_, listen) = hosts.clone().find(|&(it, _)| it == node).context("no address")?;
-    fs::create_dir_all(&options.data)?;
-    let tls = node_files(&options.certificates, node);
+    let tls = node_files(&options.certificates, NodeId(options.node));
     let mut limits = HostLimits::default();
     limits.apply_threads = options.workers.get();
-    let mut builder = GroupHost::over_quic(&options.data, &tls, *listen)
+    let mut builder = GroupHost::over_quic(&options.data, &tls, options.listen()?)
         .map_err(|error| anyhow!(error))?
-        .peers(hosts.map(|(node, address)| PeerAddress::new(node, address.to_string())).collect())
+        .peers(options.peers())
         .limits(limits)
         .spread_leaders(!options.keep_leaders);
     if options.sleep {
@@ -84,14 +92,19 @@ impl Server {
             Request::Create { groups } => json(&own.create(groups).await?),
             Request::Status => json(&own.status()),
             Request::StartClients { clients } => {
-                *running = Some(Clients::start(own.host.clone(), own.led(), clients)?);
+                *running =
+                    Some(Clients::start(own.led(), clients, |led, at, command| async move {
+                        Ok(led[at].propose(command).await.map(drop)?)
+                    })?);
                 json(&())
             }
             Request::Measure => {
-                running.as_mut().context("no clients")?.measure();
+                running.as_mut().context("no clients")?.measure(own.host.status().log_syncs);
                 json(&())
             }
-            Request::StopClients => json(&running.take().context("no clients")?.stop()),
+            Request::StopClients => {
+                json(&running.take().context("no clients")?.stop(Some(own.host.status().log_syncs)))
+            }
             Request::Recover { groups } => json(&own.recover(groups).await?),
             Request::Transfer { to } => {
                 own.transfer(NodeId(to)).await;

@@ -16,8 +16,9 @@ const SPREADING_DELAY: Duration = Duration::from_secs(6);
 
 /// Measures the chosen rows and prints the table. A measurement that fails does not prevent those with other clusters.
 pub(crate) fn measure(options: &Options) -> anyhow::Result<()> {
-    let measurements: [(&[Row], Measurement); 3] = [
+    let measurements: [(&[Row], Measurement); 4] = [
         (&[Row::Active], writes::beside_one_group),
+        (&[Row::Floor], writes::beside_bare_cores),
         (&[Row::Dragonboat], writes::beside_dragonboat),
         (&[Row::Idle, Row::Memory, Row::Restart, Row::Failover], sleeping_groups),
     ];

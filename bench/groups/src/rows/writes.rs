@@ -1,4 +1,4 @@
-//! The rows `active` and `dragonboat`: clients that write in a closed loop, on a new cluster in each turn.
+//! The rows `active`, `floor` and `dragonboat`: clients that write in a closed loop, on a new cluster in each turn.
 
 use std::thread;
 use std::time::Duration;
@@ -43,6 +43,20 @@ pub(super) fn beside_one_group(options: &Options, report: &mut Report) -> anyhow
         "goal" => "at most 0.2",
         "met" => many.syncs <= 0.2,
         "details" => format!("one group: {:.3}", one.syncs),
+    ]);
+    Ok(())
+}
+
+pub(super) fn beside_bare_cores(options: &Options, report: &mut Report) -> anyhow::Result<()> {
+    let groups = options.active_groups;
+    let [(host, of_host), (floor, of_floor)] =
+        compare(options, [(System::Awake, groups), (System::BareCores, groups)])?;
+    report.row(row![
+        "what" => format!("floor: writes of {CLIENTS} clients to {groups} groups"),
+        "measured" => format!("{:.0} % of bare cores", 100.0 * host.per_second / floor.per_second),
+        "goal" => "none",
+        "met" => "",
+        "details" => format!("{of_host}. {of_floor}"),
     ]);
     Ok(())
 }
