@@ -221,6 +221,8 @@ impl GroupHostBuilder {
             config.check_transport(message_bytes_max)?;
         }
         parts.watcher.wires.transport.get_or_init(|| transport);
+        let queue = Arc::clone(&parts.log);
+        parts.machine.start_workers(move |tasks| queue.submit(tasks));
         let writer = write_log(log, disk, Arc::clone(&parts.log), Arc::clone(&parts.machine));
         parts.machine.spawn_work(NodeThread::Log, None, Box::pin(writer));
         parts.machine.spawn(Supervisor::new(Arc::clone(&parts), spreads_leaders).run());

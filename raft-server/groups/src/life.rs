@@ -125,12 +125,11 @@ async fn start_node(
     let (scheduler, scheduled) = (Arc::clone(&parts.scheduler), Arc::clone(&slot));
     let hosting = Hosting {
         log: LogOpening { recovered: recovered.unwrap_or_default(), log },
-        pool: parts.machine.workers_of(
-            Arc::clone(&slot),
-            Ending { parts: Arc::downgrade(parts), slot: Arc::clone(&slot) },
-        ),
+        pool: parts.machine.workers_of(group),
         schedule: Box::new(|doorbell| Box::new(GroupSchedule::new(scheduler, scheduled, doorbell))),
     };
+    let (machine, owned) = (Arc::clone(&parts.machine), Arc::clone(&slot));
+    let ending = Ending { parts: Arc::downgrade(parts), slot: Arc::clone(&slot) };
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
     let listening_time = parts.listening_time(group, transport.redial_time());
     let node = parts.history_options.iter().fold(node, |node, adjust| adjust(node));
@@ -141,6 +140,7 @@ async fn start_node(
         .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)).gate(gate))
         .shutdown_time_max(parts.limits.shutdown_time_max)
         .hosted(hosting)
+        .worker(move |driver| machine.adopt(driver, owned, Box::new(ending)))
         .transport(move |inbox| {
             Ok(Arc::new(Link::open(linked, inbox, transport, watcher, listening_time))
                 as Arc<dyn Transport>)

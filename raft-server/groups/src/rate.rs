@@ -18,4 +18,9 @@ impl Rate {
         }
         is_admitted
     }
+
+    /// Nothing is earned until a whole interval from now.
+    pub(crate) fn use_up(&mut self, now: Instant, interval: Duration, burst: u32) {
+        self.0 = Some(now + burst * interval);
+    }
 }

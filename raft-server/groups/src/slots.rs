@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{GroupId, Identity, Membership, NodeId};
-use raft_server_node::hosted::Doorbell;
+use raft_server_node::hosted::{Doorbell, prefetch};
 use raft_server_node::{HostFinding, HostInsight};
 
 use crate::observation::Sampler;
@@ -102,6 +102,12 @@ impl Slot {
         }
     }
 
+    /// Prefetches what each cycle uses.
+    pub(crate) fn prefetch_flags(&self) {
+        prefetch(&self.signals);
+        prefetch(&self.sampler);
+    }
+
     pub(crate) fn take_signals(&self) -> Signals {
         Signals(self.signals.swap(0, Ordering::AcqRel))
     }
@@ -134,6 +140,25 @@ impl Signals {
 impl Slots {
     pub(crate) fn get(&self, group: GroupId) -> Option<Arc<Slot>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
+    }
+
+    /// The slot of each group, prefetched with what a delivery uses.
+    pub(crate) fn for_delivery(
+        &self,
+        groups: impl Iterator<Item = GroupId>,
+    ) -> Vec<Option<Arc<Slot>>> {
+        let all = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let found = Vec::from_iter(
+            groups.map(|group| all.get(&group).inspect(|slot| prefetch::<Slot>(slot))),
+        );
+        let found = Vec::from_iter(found.into_iter().map(Option::<&_>::cloned));
+        drop(all);
+        for slot in found.iter().flatten() {
+            slot.inbox.get().into_iter().for_each(|inbox| prefetch(&**inbox));
+            slot.doorbell.get().into_iter().for_each(Doorbell::prefetch);
+            prefetch(slot.state().peers.as_slice());
+        }
+        found
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Slot>> {

@@ -14,10 +14,11 @@ use raft_core::{
     Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
     Membership, Retention, Settings,
 };
-use tracing::{Instrument, Span};
+use tracing::Span;
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
+use crate::driver::HostedDriver;
 use crate::driver::pending_requests::PendingRequests;
 use crate::driver::{Connections, Driver};
 use crate::error::{BoxError, StartError};
@@ -150,6 +151,7 @@ pub struct NodeBuilder {
     state_machine: Option<Box<dyn StateMachine>>,
     log: Option<LogSource>,
     schedule: Option<StartSchedule>,
+    worker: Option<Box<dyn FnOnce(HostedDriver) + Send>>,
     snapshots: Option<SnapshotOptions>,
     transport: Option<StartTransport>,
     response_time_max: Option<Duration>,
@@ -361,6 +363,13 @@ impl NodeBuilder {
         self
     }
 
+    /// Passes the driver of a [hosted](Self::hosted) node to a worker, in place of a task. It may change in any release.
+    #[must_use]
+    pub fn worker(mut self, adopt: impl FnOnce(HostedDriver) + Send + 'static) -> Self {
+        self.worker = Some(Box::new(adopt));
+        self
+    }
+
     /// Recovers the log, reads the applied index of the state machine, and starts the node as a
     /// follower on the current Tokio runtime. The recovery of a long log takes time and cannot be
     /// interrupted: dropping this future blocks until it has finished, or until
@@ -436,7 +445,7 @@ impl NodeBuilder {
         let connections = Connections { transport, peers, life };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
-        host.drive(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));
+        Box::new(driver.scheduled_by(self.schedule)).start(self.worker, span);
         handle.follow_agreement();
         Ok(handle)
     }

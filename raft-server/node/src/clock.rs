@@ -42,15 +42,34 @@ impl Clock {
         Timestamp(nanos(self.host.now().saturating_sub(self.start)))
     }
 
+    /// The time at a reading of this machine's clock. A simulated machine has a clock of its own.
+    pub(crate) fn at(&self, reading: Duration) -> Timestamp {
+        let reading = if self.host.is_simulated() { self.host.now() } else { reading };
+        Timestamp(nanos(reading.saturating_sub(self.start)))
+    }
+
+    /// As [`instant`](Self::instant), from a recent reading of both clocks.
+    pub(crate) fn instant_from(
+        &self,
+        (now, instant): (Timestamp, Instant),
+        timestamp: Timestamp,
+    ) -> Instant {
+        if self.host.is_simulated() {
+            self.instant(timestamp)
+        } else {
+            instant + timestamp.since(now).min(DAY)
+        }
+    }
+
     /// The instant of `timestamp`, at most a day from now: a core without a deadline returns the
     /// largest timestamp, which exceeds what the runtime's timer accepts.
     pub(crate) fn instant(&self, timestamp: Timestamp) -> Instant {
-        const DAY: Duration = Duration::from_secs(24 * 3600);
         let reading = self.start.saturating_add(Duration::from_nanos(timestamp.0));
         Instant::now() + self.host.time_until(reading).min(DAY)
     }
 }
 
+const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A timer is put off only if it is further than this from now and from the deadline.
 const NEAR: Duration = Duration::from_millis(10);
 
@@ -72,10 +91,6 @@ impl Timer {
             // After a reset to a later instant, tokio still wakes a thread at the earlier one.
             self.0.set(tokio::time::sleep_until(deadline));
         }
-    }
-
-    pub(crate) fn is_elapsed(&self) -> bool {
-        self.0.is_elapsed()
     }
 
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {

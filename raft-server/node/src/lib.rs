@@ -96,6 +96,7 @@ mod observation;
 mod over_quic;
 mod panic_message;
 mod peers;
+mod prefetch;
 mod published;
 #[cfg(feature = "quic")]
 mod quic_options;

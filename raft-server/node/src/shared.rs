@@ -32,6 +32,7 @@ use crate::observation::health::Health;
 use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::observation::status::Leadership;
 use crate::peers::in_force::PublishedMembership;
+use crate::prefetch::prefetch;
 use crate::published::Published;
 use crate::recordings::Keeper;
 use crate::running_clock::RunningClock;
@@ -155,6 +156,19 @@ impl Shared {
             started: Instant::now(),
             stopped: Published::new(None),
         }
+    }
+
+    /// Prefetches what most cycles use.
+    pub(crate) fn prefetch(&self) {
+        prefetch(&self.identity);
+        prefetch(&self.log_holds);
+        prefetch(&self.apply_waiters);
+        prefetch(&self.commit_at_start);
+        prefetch(&self.is_leaving);
+        prefetch(&self.journal.is_off);
+        prefetch(&self.applied);
+        prefetch(&self.leading);
+        prefetch(&self.leadership);
     }
 
     pub(crate) fn set_host(&mut self, host: &Host) {

@@ -35,13 +35,14 @@ pub(crate) struct HostInbox {
 impl Inbox for HostInbox {
     fn deliver(&self, message: Message) {
         if let Some(watcher) = self.watcher.upgrade() {
-            self.route(&watcher, message);
+            self.route(&watcher, watcher.slots.get(message.group), message);
         }
     }
 
     fn deliver_all(&self, messages: Vec<Message>) {
         if let Some(watcher) = self.watcher.upgrade() {
-            messages.into_iter().for_each(|message| self.route(&watcher, message));
+            let slots = watcher.slots.for_delivery(messages.iter().map(|message| message.group));
+            slots.into_iter().zip(messages).for_each(|(slot, it)| self.route(&watcher, slot, it));
         }
     }
 
@@ -110,13 +111,13 @@ impl Inbox for HostInbox {
 }
 
 impl HostInbox {
-    fn route(&self, watcher: &Watcher, message: Message) {
+    fn route(&self, watcher: &Watcher, slot: Option<Arc<Slot>>, message: Message) {
         if let Some(position) = marked_position(&message) {
             // A full window repeats its marker.
             let _ = watcher.wires.send_note(message.from, &Note::Marker(position));
             return;
         }
-        let Some(slot) = watcher.slots.get(message.group) else {
+        let Some(slot) = slot else {
             if self.is_addressed(message.from, &message) {
                 self.unknown.on_message(&message);
             }
@@ -199,10 +200,11 @@ impl HostInbox {
         let slot = watcher.slots.get(message.group);
         let own = slot.as_ref().and_then(|slot| slot.inbox.get()?.bootstrap_fingerprint());
         // A member that has joined in place of a destroyed one knows that the group has had its first election.
-        let has_returned =
-            slot.is_some_and(|slot| slot.identity.incarnation != self.identity.incarnation);
+        let has_returned = slot
+            .as_ref()
+            .is_some_and(|slot| slot.identity.incarnation != self.identity.incarnation);
         if own.map_or(!has_returned, |own| own == theirs) {
-            self.route(watcher, message);
+            self.route(watcher, slot, message);
         } else {
             refuse(watcher, &message, PeerRefusal::OtherBootstrap);
         }

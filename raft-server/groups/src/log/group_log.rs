@@ -31,7 +31,7 @@ impl GroupLog for LogOfGroup {
     }
 
     fn submit(&self, tasks: &mut Vec<LogTask>) {
-        self.queue.push(self.group, tasks.drain(..).map(Request::Task));
+        self.queue.push(tasks.drain(..).map(|task| (self.group, Request::Task(task))));
     }
 
     fn close(&self) -> Pending<()> {

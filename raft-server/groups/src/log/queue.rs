@@ -120,7 +120,7 @@ impl LogQueue {
         request: F,
     ) -> impl Future<Output = Result<T, Arc<StoreError>>> + use<T, F> {
         let (reply, outcome) = oneshot::channel();
-        self.push(group, [request(reply)]);
+        self.push([(group, request(reply))]);
         let failure = self.failure.subscribe();
         async move {
             let closed = || Arc::new(StoreError::Poisoned("the host has shut down".to_owned()));
@@ -128,14 +128,19 @@ impl LogQueue {
         }
     }
 
+    /// Takes the changes of a pass.
+    pub(crate) fn submit(&self, tasks: &mut Vec<(GroupId, LogTask)>) {
+        self.push(tasks.drain(..).map(|(group, task)| (group, Request::Task(task))));
+    }
+
     /// After [`close`](Self::close) they are dropped.
-    pub(super) fn push(&self, group: GroupId, requests: impl IntoIterator<Item = Request>) {
+    pub(super) fn push(&self, requests: impl IntoIterator<Item = (GroupId, Request)>) {
         let mut state = lock(&self.state);
         if state.is_closed {
             return;
         }
         let was_empty = state.requests.is_empty();
-        for request in requests {
+        for (group, request) in requests {
             self.space.queued_bytes.fetch_add(request.entry_bytes(), Ordering::Relaxed);
             state.requests.push((group, request));
         }

@@ -38,6 +38,8 @@ struct OpenGroup {
     reports: LogReports,
     /// Its last change in this batch, and their number.
     staged: Option<(PersistId, u64)>,
+    /// A change that only stores the commit index repeats this number, and needs no cycle.
+    reported: Option<PersistId>,
 }
 
 /// Writes all that waits with one sync, again and again, until the queue is closed or the store fails. A failure stops
@@ -106,11 +108,19 @@ impl Writer {
         let syncs = u64::from(self.log.has_staged());
         self.log.sync()?;
         let (took, mut changes) = (began.elapsed(), 0);
+        self.changed
+            .iter()
+            .filter_map(|group| self.open.get(group))
+            .for_each(|open| open.reports.prefetch());
         for group in self.changed.drain(..) {
             if let Some(open) = self.open.get_mut(&group)
                 && let Some((last, count)) = open.staged.take()
             {
-                open.reports.durable(last, count, took);
+                if open.reported.replace(last) == Some(last) {
+                    open.reports.count(count, took);
+                } else {
+                    open.reports.durable(last, count, took);
+                }
                 changes += count;
             }
         }
@@ -131,7 +141,7 @@ impl Writer {
             Request::Open(new, reports, reply) => {
                 let created = new.map_or(Ok(()), |new| self.create(group, new));
                 if created.is_ok() {
-                    self.open.insert(group, OpenGroup { reports, staged: None });
+                    self.open.insert(group, OpenGroup { reports, staged: None, reported: None });
                 }
                 self.reply(reply, move |log| created.map(|()| log.reader(group)));
             }

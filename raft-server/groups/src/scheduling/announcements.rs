@@ -21,9 +21,15 @@ const BURST: u32 = 256;
 pub(super) struct AnnouncementRate(Mutex<Rate>);
 
 impl AnnouncementRate {
-    /// Counts an announcement, unless it exceeds the rate.
+    /// Counts an announcement, unless it exceeds the rate. A refusal restarts the interval, so a host that is far above the
+    /// rate announces almost nothing.
     pub(super) fn admit(&self, now: Instant) -> bool {
-        lock(&self.0).admit(now, INTERVAL, BURST)
+        let mut rate = lock(&self.0);
+        let is_admitted = rate.admit(now, INTERVAL, BURST);
+        if !is_admitted {
+            rate.use_up(now, INTERVAL, BURST);
+        }
+        is_admitted
     }
 }
 
@@ -36,5 +42,12 @@ mod tests {
         let (rate, start) = (AnnouncementRate::default(), Instant::now());
         let admitted = |at: u32| (0..1_000).filter(|_| rate.admit(start + at * INTERVAL)).count();
         assert_eq!([0, 0, 3, 10_000].map(admitted), [256, 0, 3, 256]);
+    }
+
+    #[test]
+    fn host_that_stays_above_the_rate_announces_nothing() {
+        let (rate, start) = (AnnouncementRate::default(), Instant::now());
+        let admitted = Vec::from_iter((0..2_000).map(|at| rate.admit(start + at * INTERVAL / 4)));
+        assert!(!admitted[1_000..].contains(&true));
     }
 }

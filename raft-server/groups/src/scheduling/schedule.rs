@@ -114,6 +114,11 @@ impl Schedule for GroupSchedule {
         input
     }
 
+    fn prefetch(&self) {
+        self.slot.prefetch_flags();
+        self.support.prefetch();
+    }
+
     fn withholds_ticks(&self) -> bool {
         self.is_asleep() || self.mode == Mode::Queued
     }

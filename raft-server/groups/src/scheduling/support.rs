@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{Body, Input, LogIndex, Membership, Node, NodeId, Round, Timestamp};
+use raft_server_node::hosted::prefetch;
 
 use crate::connections::{Note, Watcher};
 use crate::slots::Slot;
@@ -338,6 +339,10 @@ impl Support {
         peers.remove(&self.own());
         self.watcher
             .with(|watch| peers.into_iter().filter(|&peer| !watch.is_connected(peer)).collect())
+    }
+
+    pub(super) fn prefetch(&self) {
+        self.own_offer().into_iter().for_each(prefetch);
     }
 
     fn own(&self) -> NodeId {

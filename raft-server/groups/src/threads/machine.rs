@@ -8,13 +8,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, NodeId};
-use raft_server_node::hosted::{WorkerPool, panic_message};
+use raft_server_node::hosted::{HostedDriver, LogTask, WorkerPool, panic_message};
 use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::drivers::Drivers;
 use super::pool::Pool;
+use super::worker_inbox::{Assignment, Work};
+use super::workers::Workers;
 use crate::limits::HostLimits;
 use crate::slots::Slot;
 use crate::unpoisoned::lock;
@@ -23,8 +24,8 @@ use crate::unpoisoned::lock;
 const READ_THREADS: (usize, usize) = (2, 16);
 /// Those that usually write snapshots. State machines can hold them, so they have the bound of their threads.
 const SNAPSHOT_THREADS: usize = 2;
-/// The cycles between two turns of the other tasks: about a millisecond.
-const SLICE_MAX: usize = 128;
+/// The cycles of a pass. They take about a millisecond.
+const PASS_CYCLES_MAX: usize = 128;
 
 /// A worker ends a moment after its node has stopped.
 const END_CHECKS: u32 = 100;
@@ -39,7 +40,7 @@ pub(crate) struct Machine {
     /// With the machine of the host itself.
     simulation: Option<(Simulation, Arc<dyn SimulatedHost>)>,
     pools: [(NodeThread, Arc<Pool>); 4],
-    drivers: Arc<Drivers>,
+    drivers: Workers,
     /// How many workers each group has, if any.
     workers: Mutex<BTreeMap<GroupId, usize>>,
 }
@@ -47,9 +48,7 @@ pub(crate) struct Machine {
 /// The pools as one group uses them.
 struct GroupWorkers {
     machine: Arc<Machine>,
-    slot: Arc<Slot>,
-    /// Dropped after the driver.
-    after_driver: Mutex<Option<Box<dyn Send>>>,
+    group: GroupId,
 }
 
 impl Machine {
@@ -63,38 +62,45 @@ impl Machine {
             pool(NodeThread::Apply, "apply", (limits.apply_threads, limits.apply_threads_max));
         let snapshot =
             pool(NodeThread::Snapshot, "snapshot", (SNAPSHOT_THREADS, limits.apply_threads_max));
-        // A simulated machine may crash after any cycle.
-        let slice_max = if simulation.is_some() { 1 } else { SLICE_MAX };
-        let machine = Self {
+        Self {
             runtime: Handle::current(),
             simulation: simulation.map(|of| {
                 let own = of(None);
                 (of, own)
             }),
-            drivers: Drivers::new(
-                slice_max,
-                [&log, &read, &apply].map(|(_, pool)| Arc::clone(pool)),
-            ),
+            drivers: Workers::new(Handle::current().metrics().num_workers()),
             workers: Mutex::default(),
             pools: [log, read, apply, snapshot],
-        };
-        (0..machine.runtime.metrics().num_workers())
-            .for_each(|_| machine.spawn(machine.drivers.runner()));
-        machine
+        }
+    }
+
+    /// Starts the workers. `submit` takes the changes of each pass for the log.
+    pub(crate) fn start_workers(
+        &self,
+        submit: impl Fn(&mut Vec<(GroupId, LogTask)>) + Clone + Send + 'static,
+    ) {
+        // A simulated machine may crash after any cycle.
+        let cycles_max = if self.simulation.is_some() { 1 } else { PASS_CYCLES_MAX };
+        let pools =
+            [NodeThread::Read, NodeThread::Apply].map(|thread| Arc::clone(self.pool(thread)));
+        self.drivers.tasks(cycles_max, pools, submit).for_each(|task| self.spawn(task));
     }
 
     pub(crate) fn simulation_of(&self, group: GroupId) -> Option<Arc<dyn SimulatedHost>> {
         self.simulation.as_ref().map(|(of, _)| of(Some(group)))
     }
 
-    /// `after_driver` is dropped when the node of the group has stopped, or has failed to start.
-    pub(crate) fn workers_of(
-        self: &Arc<Self>,
-        slot: Arc<Slot>,
-        after_driver: impl Send + 'static,
-    ) -> Arc<dyn WorkerPool> {
-        let after_driver = Mutex::new(Some(Box::new(after_driver) as Box<dyn Send>));
-        Arc::new(GroupWorkers { machine: Arc::clone(self), slot, after_driver })
+    pub(crate) fn workers_of(self: &Arc<Self>, group: GroupId) -> Arc<dyn WorkerPool> {
+        Arc::new(GroupWorkers { machine: Arc::clone(self), group })
+    }
+
+    /// Gives the driver of a group to a worker. `after` is dropped when the group has stopped.
+    pub(crate) fn adopt(&self, driver: HostedDriver, slot: Arc<Slot>, after: Box<dyn Send>) {
+        self.drivers.assign(Assignment {
+            work: Work::Driver(driver),
+            slot: Some(slot),
+            _after: after,
+        });
     }
 
     /// Waits a moment for the workers of the last node of a group. Returns false if one is left behind in a call.
@@ -123,7 +129,8 @@ impl Machine {
     ) -> impl Future<Output = Option<T>> + use<T, F> {
         let (outcome, receiver) = oneshot::channel();
         let task = Box::pin(task);
-        self.drivers.spawn(None, Box::pin(async move { drop(outcome.send(task.await)) }), ());
+        self.drivers
+            .assign(Assignment::of_task(Box::pin(async move { drop(outcome.send(task.await)) })));
         async { receiver.await.ok() }
     }
 
@@ -197,7 +204,7 @@ impl Drop for Machine {
 
 impl WorkerPool for GroupWorkers {
     fn spawn(&self, thread: NodeThread, work: NodeTask) {
-        let group = self.slot.identity.group;
+        let group = self.group;
         *lock(&self.machine.workers).entry(group).or_default() += 1;
         let counted = Counted(Arc::clone(&self.machine), group);
         let work = Box::pin(async move {
@@ -208,11 +215,7 @@ impl WorkerPool for GroupWorkers {
     }
 
     fn drive(&self, driver: NodeTask) {
-        self.machine.drivers.spawn(
-            Some(Arc::clone(&self.slot)),
-            driver,
-            lock(&self.after_driver).take(),
-        );
+        self.machine.drivers.assign(Assignment::of_task(driver));
     }
 }
 

@@ -1,11 +1,14 @@
 //! Where the work of all groups runs.
 
-mod drivers;
 mod job_queue;
 mod machine;
 mod pool;
 mod system;
 #[cfg(test)]
 mod tests;
+mod timers;
+mod worker;
+mod worker_inbox;
+mod workers;
 
 pub(crate) use machine::{Machine, Simulation, catch_panic};

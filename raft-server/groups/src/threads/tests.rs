@@ -7,15 +7,16 @@ use raft_core::{ClusterId, NodeId};
 use raft_storage::new_identity;
 use tokio::sync::mpsc;
 
-use super::drivers::Drivers;
 use super::pool::Pool;
+use super::worker_inbox::Assignment;
+use super::workers::Workers;
 use crate::slots::Slot;
 
 /// 100 drivers are ready, and then one of a group with requests and a task of the runtime.
 #[tokio::test]
 async fn neither_other_tasks_nor_groups_with_requests_wait_for_all_drivers() {
-    let drivers = Drivers::new(10, [(); 3].map(|()| Pool::new(String::new(), 1, 1)));
-    let runner = tokio::spawn(drivers.runner());
+    let (drivers, pools) = (Workers::new(1), [(); 2].map(|()| Pool::new(String::new(), 1, 1)));
+    let runner = tokio::spawn(drivers.tasks(10, pools, |_| {}).next().unwrap());
     let (has_run, mut order) = mpsc::unbounded_channel();
     let (first_has_run, wait) = tokio::sync::oneshot::channel::<()>();
     let mut first_has_run = Some(first_has_run);
@@ -23,11 +24,12 @@ async fn neither_other_tasks_nor_groups_with_requests_wait_for_all_drivers() {
         let slot = Arc::new(Slot::new(new_identity(ClusterId(1), NodeId(1))));
         slot.is_wanted.store(name == "wanted", Ordering::Relaxed);
         let has_run = has_run.clone();
-        drivers.spawn(
-            Some(slot),
-            Box::pin(async move { has_run.send(name).unwrap() }),
-            first_has_run.take(),
-        );
+        let task = Assignment::of_task(Box::pin(async move { has_run.send(name).unwrap() }));
+        drivers.assign(Assignment {
+            slot: Some(slot),
+            _after: Box::new(first_has_run.take()),
+            ..task
+        });
     }
     tokio::spawn(async move { (wait.await, has_run.send("task")) });
     drivers.close();

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use loom::thread;
 use tokio::sync::oneshot;
 
-use crate::drivers::Drivers;
 use crate::pool::Pool;
 use crate::system::{block_on, check};
+use crate::worker_inbox::Assignment;
+use crate::workers::Workers;
 
 fn pool(threads: usize) -> Arc<Pool> {
     Pool::new(String::new(), threads, threads)
@@ -67,18 +68,35 @@ fn job_runs_whenever_the_pool_closes() {
 }
 
 #[test]
-fn driver_continues_after_its_job_and_both_runners_end() {
+fn driver_continues_after_its_job_and_both_workers_end() {
     check(2, || {
-        let pools = [1; 3].map(pool);
-        let (drivers, used) = (Drivers::new(1, pools.clone()), Arc::clone(&pools[0]));
-        let (first, second) = (drivers.runner(), drivers.runner());
+        let pools = [1; 2].map(pool);
+        let (drivers, used) = (Workers::new(2), Arc::clone(&pools[0]));
+        let mut tasks = drivers.tasks(1, pools.clone(), |_| {});
+        let (first, second) = (tasks.next().unwrap(), tasks.next().unwrap());
         thread::spawn(|| block_on(first));
         let (ends, ended) = oneshot::channel();
         let driver = async move { ends.send(job(&used, || {}).await).unwrap() };
-        drivers.spawn(None, Box::pin(driver), ());
+        drivers.assign(Assignment::of_task(Box::pin(driver)));
         drivers.close();
         block_on(second);
         block_on(ended).unwrap().unwrap();
         pools[0].close();
+    });
+}
+
+/// The start of a group is such a task.
+#[test]
+fn task_of_one_worker_gives_work_to_the_other_whenever_they_are_closed() {
+    check(2, || {
+        let workers = Arc::new(Workers::new(2));
+        for task in workers.tasks(1, [1; 2].map(pool), |_| {}) {
+            thread::spawn(|| block_on(task));
+        }
+        let (used, (ends, ended)) = (Arc::clone(&workers), oneshot::channel());
+        let second = Assignment::of_task(Box::pin(async { ends.send(()).unwrap() }));
+        workers.assign(Assignment::of_task(Box::pin(async move { used.assign(second) })));
+        workers.close();
+        block_on(ended).unwrap();
     });
 }

@@ -1,15 +1,13 @@
-//! The loop that owns the core.
+//! The driver, which owns the core, and its cycle.
 
-use std::future::poll_fn;
 use std::ops::ControlFlow;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use raft_core::ports::Transport;
 use raft_core::{Effect, HaltReason, Input, Timestamp};
-use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
+use raft_inline_tasks::end_turn;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -25,14 +23,14 @@ use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
+use super::review::Review;
 use super::snapshots::SnapshotDispatch;
 use super::spare_memory::SpareMemory;
 use super::stored_commit::StoredCommit;
 use super::surroundings::surroundings;
 use super::waiting::Waiting;
-use crate::clock::{Clock, Timer};
+use crate::clock::Clock;
 use crate::error::StopReason;
-use crate::host::yield_turn;
 use crate::hosted::Schedule;
 use crate::life::Life;
 use crate::mailbox::{ApplierReport, Arrivals};
@@ -61,13 +59,13 @@ pub(crate) struct Driver {
     pub(super) clock: Clock,
     /// The core's time in the current cycle.
     pub(super) now: Timestamp,
-    timer: Timer,
-    pauses: Pauses,
+    pub(super) review: Review,
+    pub(super) pauses: Pauses,
     /// `None` unless the node is one of the groups of a host.
     pub(super) schedule: Option<Box<dyn Schedule>>,
     pub(super) incidents: Incidents,
     /// The content of the mailbox; empty between cycles, and `None` then in a host of many groups.
-    arrivals: Option<Box<Arrivals>>,
+    pub(super) arrivals: Option<Box<Arrivals>>,
     /// Empty between steps.
     pub(super) effects: Vec<Effect>,
     /// Notified at the end of the cycle in which the core has taken their admin commands.
@@ -75,11 +73,11 @@ pub(crate) struct Driver {
     pub(super) next_batch: NextBatch,
     next_apply: NextApply,
     pub(super) announcements: Announcements,
-    spare_memory: SpareMemory,
+    pub(super) spare_memory: SpareMemory,
     pub(super) requests: PendingRequests,
     pub(super) forwarding: Forwarding,
     pub(super) forwarded: ForwardedCommands,
-    digests: DigestComparison,
+    pub(super) digests: DigestComparison,
     pub(super) health: HealthWatch,
     pub(super) handover: Handover,
     pub(super) stored_commit: StoredCommit,
@@ -128,7 +126,7 @@ impl Driver {
             now: clock.now(),
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
             clock,
-            timer: Timer::new(),
+            review: Review::default(),
             schedule: None,
             arrivals: None,
             effects: Vec::new(),
@@ -159,86 +157,22 @@ impl Driver {
         }
     }
 
-    /// Runs the node until it stops. A panic of the core or the transport stops this node only. The boxes keep the task
-    /// small: it would have room for the driver several times.
-    pub(crate) async fn run(mut self: Box<Self>) {
-        self.snapshots.limit_log(&mut self.core, self.clock.host());
-        let reason = loop {
-            self.receive().await;
-            match panic::catch_unwind(AssertUnwindSafe(|| self.cycle())) {
-                Ok(ControlFlow::Continue(())) if self.schedule.is_some() => {}
-                Ok(ControlFlow::Continue(())) => self.yield_to_tasks().await,
-                Ok(ControlFlow::Break(reason)) => break reason,
-                Err(panic) => {
-                    let message = panic_message(panic.as_ref());
-                    break StopReason::Panicked { part: "core or transport", message };
-                }
-            }
-        };
-        // After a panic there, a thread of this node would wait for its own end.
-        return_home().await;
-        Box::pin(self.shut_down(reason)).await;
-    }
-
-    /// Waits until the mailbox has content or the core's deadline has passed.
-    async fn receive(&mut self) {
-        if !(self.threads.is_driver_executing() && self.shared.mailbox.has_content()) {
-            self.set_timer();
-        }
-        if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
-        {
-            // The other groups come before the next cycle.
-            yield_turn().await;
-        }
-        let Self { shared, arrivals, timer, .. } = self;
-        poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
-            Poll::Ready(()) => Poll::Ready(()),
-            Poll::Pending => timer.poll(context),
+    /// Runs a cycle. A panic of the core or the transport stops this node only.
+    pub(super) fn guarded_cycle(&mut self, now: Timestamp) -> ControlFlow<StopReason> {
+        panic::catch_unwind(AssertUnwindSafe(|| self.cycle(now))).unwrap_or_else(|panic| {
+            let message = panic_message(panic.as_ref());
+            ControlFlow::Break(StopReason::Panicked { part: "core or transport", message })
         })
-        .await;
-    }
-
-    fn set_timer(&mut self) {
-        let others = [
-            self.requests.deadline(),
-            self.peers.deadline(),
-            self.next_batch.deadline(),
-            self.announcements.deadline(),
-            self.life.deadline(),
-            self.forwarding.deadline(),
-            self.handover.deadline(),
-            self.digests.deadline().filter(|_| self.is_resting()),
-            self.stored_commit.deadline,
-            self.snapshots.deadline(),
-        ];
-        let of_core = if self.is_resting() || self.is_muted() {
-            Timestamp(u64::MAX)
-        } else {
-            self.pauses.deadline(&self.core)
-        };
-        let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
-        self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
-    }
-
-    /// Lets other tasks run. With several pending requests that happens after every cycle, so that the
-    /// next one finds the requests of all callers; otherwise when the task's budget is used up.
-    async fn yield_to_tasks(&mut self) {
-        if self.requests.len() <= 1 || is_polled_inline() {
-            tokio::task::coop::consume_budget().await;
-        } else if self.threads.is_driver_executing() {
-            // No thread works meanwhile, so the driver does not wait until the runtime has run out of tasks.
-            yield_turn().await;
-        } else {
-            tokio::task::yield_now().await;
-        }
     }
 
     /// Steps the core with all arrivals, then passes the collected work to the threads. Completions
     /// and messages come before requests, so that one append carries the consequences of all.
-    fn cycle(&mut self) -> ControlFlow<StopReason> {
+    fn cycle(&mut self, now: Timestamp) -> ControlFlow<StopReason> {
         let mut arrivals = self.arrivals.take().unwrap_or_default();
         let was_muted = self.is_muted();
-        self.now = self.clock.now();
+        self.now = now;
+        self.review.begin_cycle(now, arrivals.has_rare);
+        let applied = self.core.applied_index();
         if self.is_resting() || was_muted {
             self.pauses.excuse(self.now);
         }
@@ -246,7 +180,10 @@ impl Driver {
             self.counters.late_heartbeats.add(1);
         }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
-        self.shared.sleepers.on_cycle(Instant::now());
+        if self.review.is_on {
+            self.pauses.keep_clock_running(&self.core);
+            self.shared.sleepers.on_cycle(Instant::now());
+        }
         if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {
             self.threads.read(ReadTask::Weigh(from, last, Arc::clone(&self.shared.log_holds)));
         }
@@ -259,11 +196,10 @@ impl Driver {
         self.step_snapshots(&mut arrivals);
         self.examine_health(has_paused);
         self.step_messages(&mut arrivals);
-        self.step_life(&mut arrivals);
-        self.forwarding.take(&mut arrivals, self.now, &self.core, &*self.transport);
-        self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
-        self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
-        self.step_health(&mut arrivals);
+        self.review.is_on |= self.review.is_flagged;
+        if self.review.is_on {
+            self.step_rare_concerns(&mut arrivals);
+        }
         self.step_requests(&mut arrivals);
         let is_idle = self.spare_memory.on_cycle(&mut self.core, self.now);
         self.step_tick();
@@ -274,25 +210,43 @@ impl Driver {
         self.step_announcements();
         self.step_replay();
         self.step_stored_commit();
-        if let Some(input) = self.snapshots.remove_spare(&self.core, self.now, &mut self.threads) {
+        if self.review.is_on
+            && let Some(input) =
+                self.snapshots.remove_spare(&self.core, self.now, &mut self.threads)
+        {
             self.step(input);
         }
         self.snapshots.capture(&mut self.threads);
         self.submit();
-        self.publish(&mut arrivals);
-        self.forwarding.respond(&*self.transport);
+        self.counters.pending.set(self.requests.len() as u64);
+        self.counters.pending_proposals.set(self.requests.proposals() as u64);
+        if self.review.is_on {
+            self.publish(&mut arrivals);
+            self.forwarding.respond(&*self.transport);
+        } else if Leadership::of(&self.core) != self.leadership {
+            self.review.is_flagged = true;
+        } else if self.core.applied_index() != applied {
+            self.shared.publish_progress(&self.core);
+        }
         self.incidents.on_cycle(self.now, &mut self.core, &self.shared, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
-        // Among thousands of groups it would have left the caches by the next cycle.
-        self.arrivals = (self.schedule.is_none() && !is_idle).then_some(arrivals);
+        self.arrivals = (self.schedule.is_some() || !is_idle).then_some(arrivals);
         if self.is_resting() {
             self.shared.running_clock.on_rest();
         }
-        if is_idle || self.is_resting() {
+        if self.review.is_on && (is_idle && !self.watches_leader() || self.is_resting()) {
             self.shrink();
         }
         outcome
+    }
+
+    fn step_rare_concerns(&mut self, arrivals: &mut Arrivals) {
+        self.step_life(arrivals);
+        self.forwarding.take(arrivals, self.now, &self.core, &*self.transport);
+        self.digests.take(arrivals, self.now, &self.core, &*self.transport);
+        self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
+        self.step_health(arrivals);
     }
 
     /// Passes the collected work to the threads, except for entries that may wait for further ones.
@@ -364,6 +318,7 @@ impl Driver {
                     }
                 }
                 Effect::Event(event) => {
+                    self.review.is_flagged = true;
                     self.peers.on_event(&event, &self.core);
                     self.handover.on_event(&event, &self.core, self.now);
                     self.incidents.on_event(self.now, &event);
@@ -423,8 +378,6 @@ impl Driver {
     /// Publishes the leadership if it has changed, and the status if it was requested. Admin
     /// commands return after that, so that their callers find the leadership that they cause.
     fn publish(&mut self, arrivals: &mut Arrivals) {
-        self.counters.pending.set(self.requests.len() as u64);
-        self.counters.pending_proposals.set(self.requests.proposals() as u64);
         let leadership = Leadership::of(&self.core);
         if leadership != self.leadership {
             if leadership.leader != self.leadership.leader {

@@ -134,6 +134,11 @@ impl Forwarding {
         self.guard.on_message(message, core);
     }
 
+    /// Whether it serves and checks no request.
+    pub(super) fn is_idle(&self) -> bool {
+        self.served.is_empty() && self.deadline().is_none()
+    }
+
     /// When [`take`](Self::take) has to be called again although nothing happens.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         self.guard.deadline()

@@ -15,6 +15,8 @@ impl Driver {
             let doorbell = Doorbell(Arc::clone(&self.shared.mailbox));
             doorbell.ring();
             self.schedule = Some(start(doorbell));
+            // Thousands of groups would keep gigabytes, and never write to memory that is in the cache.
+            self.spare_memory.kept_bytes = 0;
         }
         self
     }
@@ -29,10 +31,14 @@ impl Driver {
         self.clock.host().simulation().is_none_or(|host| host.has_timers())
     }
 
+    /// Whether the host watches the leadership in place of the core.
+    pub(super) fn watches_leader(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.watches_leader())
+    }
+
     /// A follower may have contact through its host.
     pub(super) fn leader_in_contact(&self) -> Option<NodeId> {
-        let is_watched = self.schedule.as_ref().is_some_and(|schedule| schedule.watches_leader());
-        if is_watched { self.core.leader() } else { self.core.leader_in_contact() }
+        if self.watches_leader() { self.core.leader() } else { self.core.leader_in_contact() }
     }
 
     /// Whether the host has no memory for further entries of this group.
@@ -42,7 +48,10 @@ impl Driver {
 
     /// Frees the room that the last load has needed.
     pub(super) fn shrink(&mut self) {
-        self.effects = Vec::new();
+        // A group has borrowed the buffer of its pass.
+        if self.schedule.is_none() {
+            self.effects = Vec::new();
+        }
         self.requests.shrink();
         self.threads.shrink();
         self.shared.mailbox.shrink();

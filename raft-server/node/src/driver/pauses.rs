@@ -1,6 +1,7 @@
 //! Notices that the node has not run for a while.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_core::{Node, RoleKind, Timestamp};
 
@@ -44,13 +45,21 @@ impl Pauses {
     /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that, and
     /// returns true then.
     pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) -> bool {
-        let gap_max = core.election_timeout_min() / CYCLES_MIN * 2;
-        let has_paused = now.since(self.last_cycle) > gap_max;
+        let has_paused = now.since(self.last_cycle) > gap_max(core);
         if has_paused {
             core.resume(now);
         }
         self.last_cycle = now;
-        self.running_clock.on_cycle(gap_max);
         has_paused
     }
+
+    /// Must be called more often than a pause lasts.
+    pub(super) fn keep_clock_running(&self, core: &Node) {
+        self.running_clock.on_cycle(gap_max(core));
+    }
+}
+
+/// A longer time without a cycle is a pause.
+fn gap_max(core: &Node) -> Duration {
+    core.election_timeout_min() / CYCLES_MIN * 2
 }

@@ -132,7 +132,7 @@ impl PendingRequests {
 
     /// When the next requests have waited for too long.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
-        self.ages.deadline()
+        if self.is_empty() { None } else { self.ages.deadline() }
     }
 
     /// Responds to the callers whose proposal or read has waited for too long: its outcome is unknown, or
@@ -337,6 +337,9 @@ impl PendingRequests {
     pub(crate) fn shrink(&mut self) {
         self.requests.shrink_to_fit();
         self.ended.shrink_to_fit();
+        if self.is_empty() {
+            self.ages = Ages::new(self.ages.time_max);
+        }
     }
 
     fn count_refused_proposal(&self, result: &Outcome) {

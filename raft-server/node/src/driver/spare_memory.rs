@@ -16,13 +16,14 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 /// everything.
 #[derive(Debug)]
 pub(super) struct SpareMemory {
+    pub(super) kept_bytes: u64,
     last: LogIndex,
     next_check: Timestamp,
 }
 
 impl SpareMemory {
     pub(super) const fn new() -> Self {
-        Self { last: LogIndex::ZERO, next_check: Timestamp(0) }
+        Self { kept_bytes: KEPT_BYTES, last: LogIndex::ZERO, next_check: Timestamp(0) }
     }
 
     /// Frees spare entries. Returns true once in each [`IDLE_TIME`] while the node is idle.
@@ -33,7 +34,7 @@ impl SpareMemory {
             let last = core.last_log().index;
             is_idle = mem::replace(&mut self.last, last) == last;
         }
-        let kept_bytes = if is_idle { 0 } else { KEPT_BYTES };
+        let kept_bytes = if is_idle { 0 } else { self.kept_bytes };
         if core.tail_bytes() > 2 * kept_bytes {
             core.release_spare_entries(kept_bytes);
         }

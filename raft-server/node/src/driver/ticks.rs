@@ -1,10 +1,39 @@
 //! Passes ticks to the core: at its deadlines, and for announcements of commits.
 
-use raft_core::Input;
+use raft_core::{Input, Timestamp};
 
 use super::cycle::{Driver, INLINE_REQUESTS_MAX};
 
 impl Driver {
+    /// When the core, a request or a write needs a cycle, if nothing arrives.
+    pub(super) fn usual_deadline(&self) -> Timestamp {
+        let others = [
+            self.requests.deadline(),
+            self.next_batch.deadline(),
+            self.announcements.deadline(),
+            self.handover.deadline(),
+            self.stored_commit.deadline,
+        ];
+        let of_core = if self.is_resting() || self.is_muted() {
+            Timestamp(u64::MAX)
+        } else {
+            self.pauses.deadline(&self.core)
+        };
+        others.into_iter().flatten().fold(of_core, Ord::min)
+    }
+
+    /// When a rare concern needs a cycle.
+    pub(super) fn rare_deadline(&self) -> Timestamp {
+        let all = [
+            self.peers.deadline(),
+            self.life.deadline(),
+            self.forwarding.deadline(),
+            self.digests.deadline().filter(|_| self.is_resting()),
+            self.snapshots.deadline(),
+        ];
+        all.into_iter().flatten().fold(Timestamp(u64::MAX), Ord::min)
+    }
+
     pub(super) fn step_tick(&mut self) {
         if self.schedule.is_some() {
             while let Some(input) = self.scheduled_input() {

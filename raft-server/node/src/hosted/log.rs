@@ -11,6 +11,7 @@ use crate::error::StopReason;
 use crate::log_task::LogTask;
 use crate::mailbox::Mailbox;
 use crate::observation::counters::Counters;
+use crate::prefetch::prefetch;
 
 /// Takes the changes of one group, and reports them later. No call blocks.
 pub trait GroupLog: Send + Sync {
@@ -51,9 +52,21 @@ pub struct LogReports {
 impl LogReports {
     /// So many changes, of which this is the last, became durable in a write that took this long.
     pub fn durable(&self, last: PersistId, changes: u64, took: Duration) {
+        self.count(changes, took);
+        self.mailbox.report_persisted(last);
+    }
+
+    /// Counts changes of which the core need not know.
+    pub fn count(&self, changes: u64, took: Duration) {
         self.counters.persist_time.record(took);
         self.counters.persists.add(changes);
-        self.mailbox.post(|arrivals| arrivals.persisted = Some(last));
+    }
+
+    /// Prepares a report.
+    pub fn prefetch(&self) {
+        prefetch(&*self.mailbox);
+        prefetch(&self.counters.persists);
+        prefetch(&self.counters.persist_time);
     }
 
     /// Stops the group.

@@ -4,10 +4,13 @@ mod child;
 mod log;
 mod schedule;
 
+pub use crate::driver::{HostedDriver, Pass};
 pub use crate::host::WorkerPool;
 pub use crate::life::Occasion;
 pub use crate::log_task::LogTask;
+pub use crate::mailbox::WorkerInbox;
 pub use crate::panic_message::panic_message;
+pub use crate::prefetch::prefetch;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
 pub use crate::snapshots::gate::{Admission, SnapshotGate};

@@ -6,6 +6,7 @@ use raft_core::{Input, Node, NodeId, Timestamp};
 
 use crate::history::Removal;
 use crate::mailbox::Mailbox;
+use crate::prefetch::prefetch;
 
 /// The side of a host in the driver of one group. The driver calls it with its core.
 pub trait Schedule: Send {
@@ -18,6 +19,9 @@ pub trait Schedule: Send {
 
     /// Whether the deadline of the core does not count: no cycle runs until something arrives.
     fn withholds_ticks(&self) -> bool;
+
+    /// Prefetches what it points to and uses in each cycle.
+    fn prefetch(&self) {}
 
     /// Whether the group is idle and gets no ticks.
     fn is_asleep(&self) -> bool;
@@ -88,6 +92,11 @@ pub struct Turn {
 pub struct Doorbell(pub(crate) Arc<Mailbox>);
 
 impl Doorbell {
+    /// Prepares an arrival at the driver.
+    pub fn prefetch(&self) {
+        prefetch(&*self.0);
+    }
+
     /// Never blocks.
     pub fn ring(&self) {
         self.0.post(|_| {});

@@ -18,6 +18,7 @@ use super::search::Search;
 use super::standing::Judge;
 use crate::history::record::{Agreement, HistoryId};
 use crate::history::{HistoryStatus, Removal, ReplacedState, Yielded};
+use crate::prefetch::prefetch;
 use crate::shared::Shared;
 
 /// The name by which log filters select this file.
@@ -207,6 +208,25 @@ impl Life {
         // The core itself begins no campaign of another node.
         self.listens_until.is_none() && !self.is_excluded()
             || !self.own.in_force.1.is_voter(self.own.description.node)
+    }
+
+    /// Whether appends and their responses leave it nothing to do at once.
+    pub(crate) fn is_calm(&self) -> bool {
+        self.listens_until.is_none() && !self.is_excluded() && !self.is_opening()
+    }
+
+    /// Prefetches what each step reads.
+    pub(crate) fn prefetch(&self) {
+        prefetch(&*self.own);
+        self.gate.iter().for_each(prefetch);
+    }
+
+    /// Prefetches what each message is checked against.
+    pub(crate) fn prefetch_peers(&self) {
+        for (introduction, _) in self.gate.introduced() {
+            prefetch(&introduction.sender.incarnation);
+            prefetch(&introduction.refuses);
+        }
     }
 
     /// Whether the node must not campaign even on request.

@@ -20,6 +20,8 @@ use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, T
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]
 pub(crate) struct Arrivals {
+    /// Whether there is more than proposals, reads, appends, their responses, and reports of progress.
+    pub(crate) has_rare: bool,
     /// From peers, in the order of arrival.
     pub(crate) messages: Vec<Message>,
     /// The weight of `messages`.
@@ -124,6 +126,7 @@ impl Arrivals {
 
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
     pub(crate) const fn reset_weights(&mut self) {
+        self.has_rare = false;
         self.message_bytes = 0;
         self.proposal_bytes = 0;
         self.read_bytes = 0;

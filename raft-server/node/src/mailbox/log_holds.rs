@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use raft_core::{Entry, LogIndex, Retention};
 
 use super::recovered_weight::RecoveredWeight;
+use crate::prefetch::prefetch;
 
 /// The holds of a node. Streams change them without waking the driver, which looks at the beginning of each cycle.
 #[derive(Debug)]
@@ -64,6 +65,11 @@ impl LogHolds {
         let read = state.recovered.next_read(&holds, core.log_base().index);
         core.retain_log(holds.into_iter().map(|hold| state.recovered.correct(hold)).collect());
         read
+    }
+
+    /// Prefetches what most cycles use.
+    pub(crate) fn prefetch(&self) {
+        prefetch(&self.has_changed);
     }
 
     /// The first ones of those entries were read.

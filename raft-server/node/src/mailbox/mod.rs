@@ -2,8 +2,10 @@
 
 mod apply_waiters;
 mod arrivals;
+mod deferral;
 mod host_message;
 mod log_holds;
+mod owner;
 mod queue;
 mod queue_limits;
 mod recovered_weight;
@@ -14,10 +16,13 @@ mod snapshot_report;
 pub(crate) use apply_waiters::ApplyWaiters;
 pub use apply_waiters::PromptApply;
 pub(crate) use arrivals::{ApplierReport, Arrivals, DeferredDigest};
+pub(crate) use deferral::Deferral;
 pub(crate) use host_message::{
     Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest, LeaderResponse,
 };
 pub(crate) use log_holds::{LogHold, LogHolds};
+pub(crate) use owner::Owner;
+pub use owner::WorkerInbox;
 pub(crate) use queue::Mailbox;
 pub use queue_limits::QueueLimits;
 pub(crate) use queue_limits::busy;

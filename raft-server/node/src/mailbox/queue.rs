@@ -1,15 +1,17 @@
 //! The queue in front of the driver.
 
 use std::mem;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use raft_core::recording::Recording;
-use raft_core::{Budget, Message, Refusal};
+use raft_core::{Body, Budget, Message, PersistId, Refusal, Term};
 use raft_inline_tasks::is_in_turn;
 use tokio::sync::oneshot;
 
-use super::arrivals::Arrivals;
+use super::arrivals::{ApplierReport, Arrivals};
+use super::deferral::Deferral;
+use super::owner::Owner;
 use super::queue_limits::{QueueLimits, busy};
 use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
@@ -37,9 +39,12 @@ pub(crate) struct Mailbox {
 struct State {
     phase: Phase,
     arrivals: Option<Box<Arrivals>>,
-    /// Whether `arrivals` has content that the driver has not taken.
+    /// Whether the driver was woken for content that it has not taken.
     pending: bool,
     driver: Option<Waker>,
+    /// In place of `driver` in a host of many groups, with the key of the driver.
+    owner: Option<(Arc<Owner>, usize)>,
+    deferral: Deferral,
 }
 
 /// What the mailbox accepts. Phases follow each other in this order and do not return.
@@ -85,7 +90,7 @@ impl Mailbox {
         }
         queued.proposal_bytes = bytes;
         queued.proposals.extend(proposals);
-        wake(state);
+        wake_for_usual(state);
         Ok(())
     }
 
@@ -104,7 +109,7 @@ impl Mailbox {
         }
         queued.read_bytes = bytes;
         queued.reads.push(read);
-        wake(state);
+        wake_for_usual(state);
         Ok(())
     }
 
@@ -193,8 +198,15 @@ impl Mailbox {
         if state.phase >= Phase::Stopping {
             return 0;
         }
+        let mut is_deferred = true;
         for (message, bytes) in messages {
+            is_deferred &= state.deferral.covers(&message);
             let queued = state.arrivals();
+            queued.has_rare |= message.term() == Term(0)
+                || !matches!(
+                    message.body(),
+                    Body::AppendEntries(_) | Body::AppendEntriesResponse(_)
+                );
             let total = queued.message_bytes.saturating_add(bytes);
             let full = queued.messages.len() >= self.limits.inbox_messages_max
                 || total > self.limits.inbox_bytes_max;
@@ -205,8 +217,54 @@ impl Mailbox {
                 queued.messages.push(message);
             }
         }
-        wake(state);
+        if !is_deferred || dropped > 0 {
+            wake_for_usual(state);
+        }
         dropped
+    }
+
+    /// The log is durable up to this persist.
+    pub(crate) fn report_persisted(&self, last: PersistId) {
+        self.report(Deferral::Persisted, |arrivals| arrivals.persisted = Some(last));
+    }
+
+    pub(crate) fn report_of_applier(&self, report: ApplierReport) {
+        let is_failure = matches!(report, ApplierReport::Failed { .. });
+        let add = |arrivals: &mut Arrivals| arrivals.applier_reports.push(report);
+        if is_failure { self.post(add) } else { self.report(Deferral::Applied, add) }
+    }
+
+    fn report(&self, kind: Deferral, add: impl FnOnce(&mut Arrivals)) {
+        let mut state = self.state();
+        if state.phase < Phase::Closed {
+            add(state.arrivals());
+            if state.deferral != kind {
+                wake_for_usual(state);
+            }
+        }
+    }
+
+    /// A worker takes the content from now on.
+    pub(crate) fn attach(&self, owner: Arc<Owner>, key: usize) {
+        self.state().owner = Some((owner, key));
+    }
+
+    pub(crate) fn is_attached(&self) -> bool {
+        self.state().owner.is_some()
+    }
+
+    /// Takes the content for a worker, and ends the deferral.
+    pub(crate) fn take(&self) -> Option<Box<Arrivals>> {
+        let mut state = self.state();
+        (state.pending, state.deferral) = (false, Deferral::Nothing);
+        state.arrivals.take()
+    }
+
+    /// Holds until the next [`take`](Self::take).
+    pub(crate) fn defer(&self, deferral: Deferral) {
+        if deferral != Deferral::Nothing {
+            self.state().deferral = deferral;
+        }
     }
 
     /// Requests what the core has recorded. The request is dropped once the driver has taken the last recording.
@@ -288,8 +346,9 @@ impl Mailbox {
         self.advance(Phase::Closed);
         let mut state = self.state();
         state.pending = false;
-        // The waker of a hosted driver refers to this mailbox.
-        let (arrivals, _driver) = (state.arrivals.take(), state.driver.take());
+        // The inbox of a worker may refer to this mailbox.
+        let (arrivals, _driver) =
+            (state.arrivals.take(), (state.driver.take(), state.owner.take()));
         drop(state);
         arrivals.map(|arrivals| *arrivals).unwrap_or_default()
     }
@@ -320,13 +379,23 @@ impl Mailbox {
 
 impl State {
     fn arrivals(&mut self) -> &mut Arrivals {
-        self.arrivals.get_or_insert_default()
+        let spare = || self.owner.as_ref().map(|(owner, _)| owner.take_spare()).unwrap_or_default();
+        self.arrivals.get_or_insert_with(spare)
     }
 }
 
-/// Marks the content as new and wakes the driver after the lock is released.
+/// Wakes the driver for a cycle that includes the rare concerns.
 fn wake(mut state: MutexGuard<'_, State>) {
-    state.pending = true;
+    state.arrivals().has_rare = true;
+    wake_for_usual(state);
+}
+
+/// Marks the content as new and wakes the driver. A task is woken after the lock is released.
+fn wake_for_usual(mut state: MutexGuard<'_, State>) {
+    let was_pending = mem::replace(&mut state.pending, true);
+    if let Some((owner, key)) = state.owner.as_ref().filter(|_| !was_pending) {
+        return owner.inbox.wake(*key);
+    }
     // This thread may poll the driver only later. What others add meanwhile must not wait for that.
     let driver = if is_in_turn() { state.driver.clone() } else { state.driver.take() };
     drop(state);

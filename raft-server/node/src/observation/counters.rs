@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::count::Count;
 use super::histogram::{DurationHistogram, DurationRecorder, LongDurations};
+use crate::prefetch::prefetch;
 
 /// Counts since the start of the node, which never fall, and two present values of its transport.
 #[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize)]
@@ -149,6 +150,14 @@ impl Counters {
     /// The write of the log that is in progress.
     pub(crate) fn log_write(&self) -> Option<LogWrite> {
         *self.log_write.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prefetches what most cycles use.
+    pub(crate) fn prefetch(&self) {
+        prefetch(&self.proposals);
+        prefetch(&self.applier_steps);
+        prefetch(&self.messages_sent);
+        prefetch(&self.pending);
     }
 
     pub(crate) fn values(&self) -> NodeCounters {

@@ -91,6 +91,11 @@ impl PeerSet {
         set
     }
 
+    /// Whether the configuration in force is committed and published.
+    pub(crate) const fn is_settled(&self) -> bool {
+        self.is_settled
+    }
+
     pub(crate) fn listed(&self) -> Vec<NodeId> {
         self.listed.keys().copied().collect()
     }

@@ -368,7 +368,7 @@ impl Applier {
     }
 
     fn report(&self, report: ApplierReport) {
-        self.mailbox.post(|arrivals| arrivals.applier_reports.push(report));
+        self.mailbox.report_of_applier(report);
     }
 }
 

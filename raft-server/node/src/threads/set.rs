@@ -29,6 +29,8 @@ pub(crate) struct Threads {
     applier_tasks: u64,
     /// Whether the driver has ever called a port itself.
     has_executed: bool,
+    /// Whether a pass has lent `log_tasks`, and submits them.
+    is_in_pass: bool,
 }
 
 impl Threads {
@@ -49,7 +51,22 @@ impl Threads {
             snapshot_tasks: Vec::new(),
             applier_tasks: 0,
             has_executed: false,
+            is_in_pass: false,
         }
+    }
+
+    /// Collects the changes of the log in this buffer, until [`take_for_log`](Self::take_for_log).
+    pub(crate) fn lend_for_log(&mut self, buffer: Vec<LogTask>) {
+        (self.log_tasks, self.is_in_pass) = (buffer, true);
+    }
+
+    pub(crate) fn take_for_log(&mut self) -> Vec<LogTask> {
+        self.is_in_pass = false;
+        std::mem::take(&mut self.log_tasks)
+    }
+
+    pub(crate) fn prefetch(&self) {
+        self.applier.prefetch();
     }
 
     pub(crate) fn persist(&mut self, persist: Persist) {
@@ -97,7 +114,7 @@ impl Threads {
     /// that it never blocks, however quick it was so far: a call that does not return would hold up heartbeats, and the
     /// step-down of a leader whose disk makes no progress.
     pub(crate) fn submit(&mut self) {
-        self.has_executed |= self.persister.push_all(&mut self.log_tasks);
+        self.has_executed |= !self.is_in_pass && self.persister.push_all(&mut self.log_tasks);
         self.log_reader.push_all(&mut self.reads);
         match &mut self.snapshot_writer {
             Some(writer) => writer.push_all(&mut self.snapshot_tasks),
@@ -128,7 +145,9 @@ impl Threads {
 
     /// Frees the room for work that is not collected now.
     pub(crate) fn shrink(&mut self) {
-        self.log_tasks.shrink_to_fit();
+        if !self.is_in_pass {
+            self.log_tasks.shrink_to_fit();
+        }
         self.reads.shrink_to_fit();
         self.tasks.shrink_to_fit();
         self.snapshot_tasks.shrink_to_fit();

@@ -19,6 +19,7 @@ use crate::error::StopReason;
 use crate::host::{Host, NodeThread};
 use crate::mailbox::Mailbox;
 use crate::panic_message::panic_message;
+use crate::prefetch::prefetch;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::worker";
@@ -121,6 +122,10 @@ impl<T> Worker<T> {
     /// See [`WorkQueue::push_all`].
     pub(crate) fn push_all(&self, items: &mut Vec<T>) -> bool {
         self.queue.push_all(items)
+    }
+
+    pub(crate) fn prefetch(&self) {
+        prefetch(&*self.queue);
     }
 
     /// Accepts no more work: the thread ends once it has finished what was submitted.

@@ -1,0 +1,219 @@
+//! Runs the driver of a group in the passes of a worker, in place of a task of its own.
+
+use std::mem;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::{Effect, GroupId, RoleKind, Timestamp};
+use tokio::time::Instant;
+use tracing::{Instrument, Span};
+
+use super::cycle::Driver;
+use crate::error::StopReason;
+use crate::host::{NodeTask, boot_clock};
+use crate::log_task::LogTask;
+use crate::mailbox::{Arrivals, Deferral, Mailbox, Owner, WorkerInbox};
+use crate::observation::health::Health;
+use crate::prefetch::prefetch;
+
+/// The least number of reviews in an election timeout. The running clock depends on them.
+const REVIEWS_MIN: u32 = 4;
+/// A follower with more entries to apply keeps its state machine busy.
+const DEFERRED_ENTRIES_MAX: u64 = 8;
+
+/// What the groups of a worker share in a pass.
+#[derive(Debug)]
+pub struct Pass {
+    /// The changes of all groups. The worker submits them at the end of the pass.
+    pub log_tasks: Vec<(GroupId, LogTask)>,
+    owner: Arc<Owner>,
+    /// The machine's clock and the runtime's, read after the last mailbox was taken. With an earlier time, a read that
+    /// has arrived during a pause would be served from an expired lease.
+    time: Option<(Duration, Instant)>,
+    /// Lent to each driver for its cycle.
+    effects: Vec<Effect>,
+    tasks_of_cycle: Vec<LogTask>,
+}
+
+/// The driver of one of many groups.
+#[allow(missing_debug_implementations, reason = "the driver has none")]
+pub struct HostedDriver {
+    driver: Box<Driver>,
+    mailbox: Arc<Mailbox>,
+    span: Span,
+    taken: Option<Box<Arrivals>>,
+    /// As of the last review.
+    rare_deadline: Timestamp,
+    needs_followers: bool,
+    /// Nothing is deferred before this time: after a rare arrival, a follower or an operator may be waiting.
+    defers_from: Timestamp,
+}
+
+impl Pass {
+    /// For the worker with this inbox.
+    #[must_use]
+    pub fn new(inbox: Arc<dyn WorkerInbox>) -> Self {
+        let (log_tasks, effects, tasks_of_cycle) = Default::default();
+        Self { log_tasks, owner: Arc::new(Owner::new(inbox)), time: None, effects, tasks_of_cycle }
+    }
+}
+
+impl HostedDriver {
+    /// How many levels of pointers [`prefetch`](Self::prefetch) follows.
+    pub const DEPTHS: usize = 4;
+
+    pub(super) fn new(driver: Box<Driver>, span: Span) -> Self {
+        Self {
+            mailbox: Arc::clone(&driver.shared.mailbox),
+            driver,
+            span,
+            taken: None,
+            rare_deadline: Timestamp(0),
+            needs_followers: false,
+            defers_from: Timestamp(0),
+        }
+    }
+
+    /// From now on arrivals put this key into the inbox of the pass. The first cycle is due at once.
+    pub fn attach(&self, pass: &Pass, key: usize) {
+        self.mailbox.attach(Arc::clone(&pass.owner), key);
+    }
+
+    /// Prepares [`take_arrivals`](Self::take_arrivals).
+    pub fn prefetch_mailbox(&self) {
+        prefetch(&*self.mailbox);
+    }
+
+    /// Comes before each cycle. If all drivers of a pass do this first, they share one reading of the clock.
+    pub fn take_arrivals(&mut self, pass: &mut Pass) {
+        self.taken = self.mailbox.take();
+        pass.time = None;
+    }
+
+    /// Prepares a cycle. Each depth reads what the depth before it has loaded.
+    pub fn prefetch(&self, depth: usize) {
+        let driver = &*self.driver;
+        match depth {
+            0 => prefetch(driver),
+            1 => {
+                prefetch(&*driver.core);
+                prefetch(&*driver.life);
+                prefetch(&*driver.transport);
+                driver.schedule.as_deref().into_iter().for_each(prefetch);
+                driver.shared.prefetch();
+                driver.counters.prefetch();
+                driver.threads.prefetch();
+            }
+            2 => {
+                prefetch(driver.core.config());
+                driver.shared.log_holds.prefetch();
+                driver.schedule.iter().for_each(|schedule| schedule.prefetch());
+                driver.life.prefetch();
+            }
+            _ => driver.life.prefetch_peers(),
+        }
+    }
+
+    /// Runs a cycle. Returns when the next one is due if nothing arrives, or why the group [stops](Self::stop).
+    pub fn cycle(&mut self, pass: &mut Pass) -> ControlFlow<StopReason, Option<Instant>> {
+        let (reading, instant) = *pass.time.get_or_insert_with(|| (boot_clock(), Instant::now()));
+        let (driver, entered) = (&mut *self.driver, self.span.enter());
+        let now = driver.clock.at(reading);
+        let arrivals = self.taken.take().unwrap_or_else(|| pass.owner.take_spare());
+        let has_rare = arrivals.has_rare;
+        let was_committed = driver.core.commit_index() == driver.core.last_log().index;
+        driver.arrivals = Some(arrivals);
+        driver.effects = mem::take(&mut pass.effects);
+        driver.threads.lend_for_log(mem::take(&mut pass.tasks_of_cycle));
+
+        let mut outcome = driver.guarded_cycle(now);
+        if outcome.is_continue() && !driver.review.is_on && !driver.is_steady() {
+            driver.review.is_flagged = true;
+            outcome = driver.guarded_cycle(now);
+        }
+        drop(entered);
+
+        pass.tasks_of_cycle = driver.threads.take_for_log();
+        if matches!(outcome, ControlFlow::Break(StopReason::Panicked { .. })) {
+            pass.tasks_of_cycle.clear();
+        }
+        let group = driver.shared.identity.group;
+        pass.log_tasks.extend(pass.tasks_of_cycle.drain(..).map(|task| (group, task)));
+        outcome?;
+        pass.effects = mem::take(&mut driver.effects);
+        if let Some(spare) = driver.arrivals.take().filter(|_| !has_rare) {
+            pass.owner.keep_spare(spare);
+        }
+        if has_rare {
+            self.defers_from = now.after(driver.core.config().heartbeat_interval);
+        }
+        if driver.review.is_on {
+            self.plan_review();
+        }
+        self.mailbox.defer(self.deferral(was_committed));
+        ControlFlow::Continue(self.deadline(instant))
+    }
+
+    /// The task that shuts the group down. It must not run before the changes of the pass are submitted.
+    #[must_use]
+    pub fn stop(self, reason: StopReason) -> NodeTask {
+        Box::pin(self.driver.shut_down(reason).instrument(self.span))
+    }
+
+    fn plan_review(&mut self) {
+        let driver = &mut *self.driver;
+        self.rare_deadline = driver.rare_deadline();
+        let is_calm = driver.is_steady()
+            && driver.peers.is_settled()
+            && driver.life.is_calm()
+            && driver.forwarding.is_idle()
+            && driver.waiting.is_none()
+            && driver.drain_deadline.is_none();
+        let next = driver.now.after(driver.core.election_timeout_min() / REVIEWS_MIN);
+        driver.review.due_at = if is_calm { next.min(self.rare_deadline) } else { Timestamp(0) };
+        self.needs_followers = is_calm && driver.core.membership().voters.len() > 1;
+    }
+
+    /// `was_committed` is whether the whole log was committed before this cycle.
+    fn deferral(&self, was_committed: bool) -> Deferral {
+        let Driver { core, now, requests, shared, .. } = &*self.driver;
+        if !self.needs_followers || *now < self.defers_from {
+            return Deferral::Nothing;
+        }
+        let last = core.last_log().index;
+        match core.heartbeat_rounds() {
+            Some(_) if was_committed && core.commit_index() < last => Deferral::Persisted,
+            // The responses to the heartbeat with the commit index let the group rest.
+            Some((_, confirmed)) if core.commit_index() == last && !core.is_commit_announced() => {
+                Deferral::Acknowledgements { term: core.term(), last, confirmed }
+            }
+            None if core.role() == RoleKind::Follower
+                && core.persisted_index() < last
+                && last.distance_from(core.applied_index()) <= DEFERRED_ENTRIES_MAX
+                && requests.is_empty()
+                && shared.apply_waiters.is_empty() =>
+            {
+                Deferral::Applied
+            }
+            Some(_) | None => Deferral::Nothing,
+        }
+    }
+
+    fn deadline(&self, instant: Instant) -> Option<Instant> {
+        let driver = &*self.driver;
+        let deadline = driver.usual_deadline().min(self.rare_deadline);
+        let own = (deadline < Timestamp(u64::MAX))
+            .then(|| driver.clock.instant_from((driver.now, instant), deadline));
+        own.into_iter().chain(driver.drain_deadline).min()
+    }
+}
+
+impl Driver {
+    /// Whether the group is at work under a leadership that its host supports. A rest begins with a review.
+    fn is_steady(&self) -> bool {
+        !self.review.is_flagged
+            && self.health.own == Health::Healthy
+            && self.schedule.as_ref().is_some_and(|it| it.watches_leader() && !it.withholds_ticks())
+    }
+}
