@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::ports::{Inbox, LogStore, PeerAddress, Transport};
+use raft_core::ports::{Inbox, LogStore, PeerAddress, StorageFailure, Transport};
 use raft_core::{Config, GroupId, Identity, Prng, Settings};
 use raft_server_node::hosted::SnapshotPermits;
 use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
@@ -22,7 +22,7 @@ use crate::parts::{AdjustHistory, AdjustSnapshots, Operating, Parts};
 use crate::registry::{CHECKPOINTS, Registry};
 use crate::scheduling::Scheduler;
 use crate::supervisor::{Supervisor, silent_ticks_max};
-use crate::threads::{Machine, Simulation};
+use crate::threads::{Flush, Machine, Simulation};
 use crate::watch::Watch;
 
 type StartTransport =
@@ -49,6 +49,7 @@ pub struct GroupHostBuilder {
     pub(crate) history_options: Vec<AdjustHistory>,
     transport: Option<StartTransport>,
     simulation: Option<Simulation>,
+    shared_flush: Option<Flush>,
 }
 
 impl GroupHost {
@@ -75,6 +76,7 @@ impl GroupHost {
             history_options: Vec::new(),
             transport: None,
             simulation: None,
+            shared_flush: None,
         }
     }
 }
@@ -133,6 +135,22 @@ impl GroupHostBuilder {
     #[must_use]
     pub const fn limits(mut self, limits: HostLimits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Lets state machines with one storage engine share a write. Their
+    /// [`flush`](raft_core::ports::StateMachine::flush) only adds to a common batch, and this function writes that batch.
+    /// The host calls it once for all groups that have flushed meanwhile, before their callers get outputs and before it
+    /// calls their state machines again.
+    ///
+    /// Calls may block, and do not overlap. Other groups may add to the batch during a call. After an error or a panic,
+    /// each group stops at its next flush, until the host is started again.
+    #[must_use]
+    pub fn shared_flush(
+        mut self,
+        flush: impl FnMut() -> Result<(), StorageFailure> + Send + 'static,
+    ) -> Self {
+        self.shared_flush = Some(Box::new(flush));
         self
     }
 
@@ -207,6 +225,7 @@ impl GroupHostBuilder {
         let config = self.check()?;
         let machine =
             Arc::new(Machine::new(self.identity.node, &self.limits, self.simulation.take()));
+        self.shared_flush.take().into_iter().for_each(|flush| machine.share_flush(flush));
         let (options, disk) = (self.limits.log, std::mem::take(&mut self.disk));
         let opened =
             machine.call(NodeThread::Log, None, move || open(store, &*snapshots, options, disk));

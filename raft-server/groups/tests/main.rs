@@ -14,6 +14,7 @@ mod machine;
 mod memberships;
 mod operating;
 mod shards;
+mod shared_flush;
 mod sharing;
 mod sleep_schedules;
 mod snapshots;

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use raft_core::{Effect, Input};
 
+use crate::shared_flush::SharedFlush;
+
 /// A task of a node.
 pub type NodeTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -183,6 +185,11 @@ pub trait WorkerPool: Send + Sync {
 
     /// Runs the driver of a node. It never blocks, and has no budget of the runtime.
     fn drive(&self, driver: NodeTask);
+
+    /// What completes each flush of the state machine, if anything does.
+    fn shared_flush(&self) -> Option<Arc<dyn SharedFlush>> {
+        None
+    }
 }
 
 /// Puts the task at the end of the queue of whatever runs it.

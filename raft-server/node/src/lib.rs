@@ -106,6 +106,7 @@ pub mod recovery;
 mod renewal;
 mod running_clock;
 mod shared;
+mod shared_flush;
 mod sleepers;
 mod snapshot_error;
 mod snapshots;

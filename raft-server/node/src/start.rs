@@ -253,6 +253,7 @@ impl Starter {
         let (opened, receiver) = oneshot::channel();
         let (terms_sender, terms) = oneshot::channel::<TermRuns>();
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
+        let shared_flush = self.host.pool.as_ref().and_then(|pool| pool.shared_flush());
         let (snapshots, compaction) = (self.snapshots.clone(), self.compaction);
         let worker =
             self.start_worker(NodeThread::Apply, move |queue: Arc<WorkQueue<_>>| async move {
@@ -290,6 +291,7 @@ impl Starter {
                         Arc::clone(&mailbox),
                         counters,
                     ));
+                    applier.share_flush(shared_flush);
                     if let Err(failure) = applier.digest(position.applied.index) {
                         return mailbox.fail(failure.into());
                     }

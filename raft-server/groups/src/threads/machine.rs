@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, NodeId};
-use raft_server_node::hosted::{HostedDriver, LogTask, WorkerPool, panic_message};
+use raft_server_node::hosted::{HostedDriver, LogTask, SharedFlush, WorkerPool, panic_message};
 use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use super::flusher::{Flush, Flusher};
 use super::pool::Pool;
 use super::worker_inbox::{Assignment, Work};
 use super::workers::Workers;
@@ -41,6 +42,8 @@ pub(crate) struct Machine {
     simulation: Option<(Simulation, Arc<dyn SimulatedHost>)>,
     pools: [(NodeThread, Arc<Pool>); 4],
     drivers: Workers,
+    /// Replaced when the host has stopped: it may keep the embedder's storage open.
+    flusher: Mutex<Option<Arc<Flusher>>>,
     /// How many workers each group has, if any.
     workers: Mutex<BTreeMap<GroupId, usize>>,
 }
@@ -70,6 +73,7 @@ impl Machine {
             }),
             drivers: Workers::new(Handle::current().metrics().num_workers()),
             workers: Mutex::default(),
+            flusher: Mutex::default(),
             pools: [log, read, apply, snapshot],
         }
     }
@@ -84,6 +88,16 @@ impl Machine {
         let pools =
             [NodeThread::Read, NodeThread::Apply].map(|thread| Arc::clone(self.pool(thread)));
         self.drivers.tasks(cycles_max, pools, submit).for_each(|task| self.spawn(task));
+    }
+
+    pub(crate) fn share_flush(self: &Arc<Self>, flush: Flush) {
+        let machine = Arc::downgrade(self);
+        let spawn = move |job| {
+            if let Some(machine) = machine.upgrade() {
+                machine.spawn_work(NodeThread::Apply, None, job);
+            }
+        };
+        *lock(&self.flusher) = Some(Flusher::new(flush, spawn));
     }
 
     pub(crate) fn simulation_of(&self, group: GroupId) -> Option<Arc<dyn SimulatedHost>> {
@@ -187,6 +201,10 @@ impl Machine {
 
     pub(crate) fn close(&self) {
         self.drivers.close();
+        // A group that starts late must not take its flushes for complete.
+        if let Some(flusher) = &mut *lock(&self.flusher) {
+            *flusher = Flusher::stopped();
+        }
         self.pools.iter().for_each(|(_, pool)| pool.close());
     }
 
@@ -212,6 +230,10 @@ impl WorkerPool for GroupWorkers {
             drop(counted);
         });
         self.machine.spawn_work(thread, Some(group), work);
+    }
+
+    fn shared_flush(&self) -> Option<Arc<dyn SharedFlush>> {
+        Some(lock(&self.machine.flusher).clone()?)
     }
 
     fn drive(&self, driver: NodeTask) {

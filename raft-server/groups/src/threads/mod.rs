@@ -1,5 +1,6 @@
 //! Where the work of all groups runs.
 
+mod flusher;
 mod job_queue;
 mod machine;
 mod pool;
@@ -11,4 +12,5 @@ mod worker;
 mod worker_inbox;
 mod workers;
 
+pub(crate) use flusher::Flush;
 pub(crate) use machine::{Machine, Simulation, catch_panic};

@@ -3,6 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 #![allow(dead_code, reason = "the sources are those of a library")]
 
+#[path = "../../src/threads/flusher.rs"]
+mod flusher;
+mod flushes;
 #[path = "../../src/threads/job_queue.rs"]
 mod job_queue;
 #[path = "../../src/threads/pool.rs"]

@@ -13,6 +13,7 @@ pub use crate::panic_message::panic_message;
 pub use crate::prefetch::prefetch;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
+pub use crate::shared_flush::{Flushing, SharedFlush};
 pub use crate::snapshots::gate::{Admission, SnapshotGate};
 pub use crate::snapshots::permits::SnapshotPermits;
 pub use child::{child_membership, child_start, history_of};

@@ -20,6 +20,7 @@ use crate::error::StopReason;
 use crate::mailbox::{ApplierReport, Mailbox, SnapshotReport};
 use crate::observation::counters::Counters;
 use crate::panic_message::panic_message;
+use crate::shared_flush::{Flushing, SharedFlush};
 use crate::snapshot_error::{RestoreError, SnapshotRequestError};
 use crate::snapshots::Snapshots;
 use crate::snapshots::recovery::Position;
@@ -66,6 +67,20 @@ pub(crate) struct Applier {
     current: Option<LogIndex>,
     /// Whether the last entry has failed. Until one succeeds, nothing else counts as progress.
     has_failed: bool,
+    shared_flush: Option<Arc<dyn SharedFlush>>,
+    /// The batch that waits for the shared flush.
+    waiting: Option<Box<AppliedBatch>>,
+}
+
+/// What is left of a batch after its entries.
+struct AppliedBatch {
+    /// `None` without entries.
+    started: Option<Instant>,
+    flushed: Option<ApplierReport>,
+    is_small: bool,
+    captures: Vec<CapturePurpose>,
+    queries: Vec<(RequestId, Bytes)>,
+    tasks: u64,
 }
 
 /// Whether entries are applied or discarded.
@@ -97,6 +112,11 @@ impl Executor<ApplierTask> for Applier {
                 None => StopReason::Panicked { part: "state machine", message },
             })
         })
+    }
+
+    fn awaited(&self) -> Option<Flushing> {
+        self.waiting.as_ref()?;
+        self.shared_flush.clone().map(SharedFlush::join)
     }
 
     fn never_blocks(&self) -> bool {
@@ -142,12 +162,23 @@ impl Applier {
             digests,
             current: None,
             has_failed: false,
+            shared_flush: None,
+            waiting: None,
         }
+    }
+
+    /// The shared flush may block.
+    pub(crate) fn share_flush(&mut self, flush: Option<Arc<dyn SharedFlush>>) {
+        self.never_blocks &= flush.is_none();
+        self.shared_flush = flush;
     }
 
     /// Applies all entries of the batch, flushes them, captures the state machine if requested, and
     /// runs the queries of the batch.
     fn process(&mut self, batch: &mut Vec<ApplierTask>) -> Result<(), StopReason> {
+        if let Some(waiting) = self.waiting.take() {
+            return self.complete(*waiting);
+        }
         let (mut queries, mut captures) = (Vec::new(), Vec::new());
         let started = Instant::now();
         let (mut applies, tasks) = (false, batch.len() as u64);
@@ -167,9 +198,19 @@ impl Applier {
             }
         }
         let is_small = self.unflushed.entries <= INLINE_ENTRIES_MAX;
-        let flushed = self.flush_unreported()?;
+        let (flushed, started) = (self.flush_own()?, applies.then_some(started));
         self.current = None;
-        if applies {
+        let batch = AppliedBatch { started, flushed, is_small, captures, queries, tasks };
+        if self.shared_flush.is_some() && batch.flushed.is_some() {
+            self.waiting = Some(Box::new(batch));
+            return Ok(());
+        }
+        self.complete(batch)
+    }
+
+    fn complete(&mut self, batch: AppliedBatch) -> Result<(), StopReason> {
+        let AppliedBatch { started, flushed, is_small, captures, queries, tasks } = batch;
+        if let Some(started) = started {
             self.counters.batch_time.record(started.elapsed());
         }
         let report = || flushed.into_iter().for_each(|report| self.report(report));
@@ -264,6 +305,15 @@ impl Applier {
     }
 
     fn flush_unreported(&mut self) -> Result<Option<ApplierReport>, StorageFailure> {
+        let report = self.flush_own()?;
+        if let Some(shared) = self.shared_flush.as_ref().filter(|_| report.is_some()) {
+            shared.run()?;
+        }
+        Ok(report)
+    }
+
+    /// Without the shared flush.
+    fn flush_own(&mut self) -> Result<Option<ApplierReport>, StorageFailure> {
         let unflushed = std::mem::take(&mut self.unflushed);
         if unflushed.entries == 0 {
             return Ok(None);

@@ -3,6 +3,7 @@
 use raft_core::Entry;
 
 use crate::error::StopReason;
+use crate::shared_flush::Flushing;
 
 /// The most entries and queries, and their bytes, that the driver executes for a port in one cycle: a full append
 /// with the default limits.
@@ -14,6 +15,11 @@ pub(crate) trait Executor<T>: Send {
     /// Executes a batch and leaves it empty. After an error nothing more is executed, and the node
     /// stops.
     fn execute(&mut self, batch: &mut Vec<T>) -> Result<(), StopReason>;
+
+    /// What the last batch waits for. After that, an empty batch completes it.
+    fn awaited(&self) -> Option<Flushing> {
+        None
+    }
 
     /// Whether the port has declared that it never blocks.
     fn never_blocks(&self) -> bool;

@@ -61,10 +61,20 @@ impl<T> WorkQueue<T> {
         while self.take_lending(&mut batch, lends.then_some(&mut own)).await {
             let execution = own.as_mut().expect("the executor is returned with the items");
             if let Err(reason) = self.execute(execution, &mut batch) {
-                self.close();
-                return execution.mailbox.fail(reason);
+                return self.fail(execution, reason);
+            }
+            if let Some(flushing) = execution.executor.awaited() {
+                let flushed = flushing.await.map_err(StopReason::from);
+                if let Err(reason) = flushed.and_then(|()| self.execute(execution, &mut batch)) {
+                    return self.fail(execution, reason);
+                }
             }
         }
+    }
+
+    fn fail(&self, execution: &Execution<T>, reason: StopReason) {
+        self.close();
+        execution.mailbox.fail(reason);
     }
 
     fn execute(&self, execution: &mut Execution<T>, batch: &mut Vec<T>) -> Result<(), StopReason> {
