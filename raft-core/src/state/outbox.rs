@@ -74,7 +74,7 @@ impl Outbox {
     /// Holds a message until what it depends on is durable.
     #[inline]
     pub(super) fn hold(&mut self, message: Message, depends_on: DependsOn) {
-        self.unassigned.push_back((message, depends_on));
+        push(&mut self.unassigned, (message, depends_on));
     }
 
     /// Ends the step: assigns its messages to the persists that they depend on. `emitted` is the
@@ -109,7 +109,7 @@ impl Outbox {
             let ascends = queue.back().is_none_or(|last| last.persist <= persist);
             assert!(ascends, "a later message never depends on an earlier persist");
             self.others += usize::from(!is_append_response(&message));
-            queue.push_back(Held { persist, sequence: self.sequence, message });
+            push(queue, Held { persist, sequence: self.sequence, message });
             self.sequence += 1;
         }
     }
@@ -184,6 +184,15 @@ impl Outbox {
     fn held_count(&self) -> usize {
         self.for_hard_state.len() + self.for_log.len()
     }
+}
+
+/// A queue begins with room for one message. Most groups of a host never hold more.
+#[inline]
+fn push<T>(queue: &mut VecDeque<T>, item: T) {
+    if queue.capacity() == 0 {
+        queue.reserve_exact(1);
+    }
+    queue.push_back(item);
 }
 
 const fn is_append_response(message: &Message) -> bool {

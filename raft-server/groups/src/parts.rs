@@ -128,7 +128,10 @@ impl Parts {
         let (elections, elections_queued) = self.scheduler.election_counts();
         let (snapshots_sending, snapshots_queued) = self.watcher.wires.transfer_counts();
         let log = self.log.progress();
+        let (passes, turns) = self.machine.pass_counts();
         HostStatus {
+            passes,
+            turns,
             groups: groups.len(),
             running: leaders().count(),
             leading: leaders().filter(|&leader| leader == Some(self.identity.node)).count(),

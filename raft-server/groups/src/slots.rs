@@ -9,6 +9,7 @@ use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{GroupId, Identity, Membership, NodeId};
 use raft_server_node::hosted::{Doorbell, prefetch};
 use raft_server_node::{HostFinding, HostInsight};
+use rustc_hash::FxHashMap;
 
 use crate::observation::Sampler;
 use crate::unpoisoned::lock;
@@ -68,7 +69,7 @@ pub(crate) struct Signals(u8);
 
 /// The slots of the groups whose nodes have their transports.
 #[derive(Default)]
-pub(crate) struct Slots(RwLock<BTreeMap<GroupId, Arc<Slot>>>);
+pub(crate) struct Slots(RwLock<FxHashMap<GroupId, Arc<Slot>>>);
 
 impl Slot {
     pub(crate) fn new(identity: Identity) -> Self {
@@ -161,12 +162,20 @@ impl Slots {
         found
     }
 
+    /// Ascending: simulations are deterministic.
     pub(crate) fn all(&self) -> Vec<Arc<Slot>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        let mut all = Vec::from_iter(self.0.read().unwrap_or_else(PoisonError::into_inner).clone());
+        all.sort_unstable_by_key(|&(group, _)| group);
+        all.into_iter().map(|(_, slot)| slot).collect()
     }
 
     pub(crate) fn asleep(&self) -> usize {
-        self.all().iter().filter(|slot| slot.is_asleep.load(Ordering::Relaxed)).count()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .filter(|slot| slot.is_asleep.load(Ordering::Relaxed))
+            .count()
     }
 
     /// The groups that are awake and have this peer.

@@ -38,6 +38,10 @@ pub struct HostStatus {
     pub threads: usize,
     /// Whether it [leaves all leaderships to other hosts](crate::GroupHost::drain).
     pub is_draining: bool,
+    /// The passes of its workers since its start.
+    pub passes: u64,
+    /// The turns that groups have had in those passes.
+    pub turns: u64,
 }
 
 impl fmt::Display for HostStatus {

@@ -191,6 +191,11 @@ impl Machine {
         self.pools.iter().map(|(_, pool)| pool.thread_count()).sum()
     }
 
+    /// The passes of all workers, and the turns in them.
+    pub(crate) fn pass_counts(&self) -> (u64, u64) {
+        self.drivers.counts()
+    }
+
     pub(crate) fn ready_drivers(&self) -> usize {
         self.drivers.ready_count()
     }

@@ -59,6 +59,7 @@ impl Worker {
             self.choose(&mut keys);
             self.pools.iter().for_each(|pool| pool.defer_wakes());
             unconstrained(async { self.run_pass(&keys) }).await;
+            self.inbox.count_pass(keys.len());
             keys.clear();
             if !self.pass.log_tasks.is_empty() {
                 submit(&mut self.pass.log_tasks);

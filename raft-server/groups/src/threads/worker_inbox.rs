@@ -33,6 +33,8 @@ struct State {
     assigned: Vec<Assignment>,
     /// How many the worker had queued when it last looked here.
     queued: usize,
+    /// The passes so far, and the turns in them.
+    counts: (u64, u64),
     /// Set while the worker waits.
     worker: Option<Waker>,
     is_closed: bool,
@@ -78,6 +80,15 @@ impl Inbox {
         state.queued = queued + woken.len() + state.assigned.len();
         state.worker = (state.queued == 0).then(|| context.waker().clone());
         (!state.is_closed).then(|| mem::take(&mut state.assigned))
+    }
+
+    pub(super) fn count_pass(&self, turns: usize) {
+        let mut state = lock(&self.0);
+        state.counts = (state.counts.0 + 1, state.counts.1 + turns as u64);
+    }
+
+    pub(super) fn counts(&self) -> (u64, u64) {
+        lock(&self.0).counts
     }
 
     pub(super) fn ready_count(&self) -> usize {

@@ -60,6 +60,14 @@ impl Workers {
         self.0.inboxes[worker].assign(assignment);
     }
 
+    pub(super) fn counts(&self) -> (u64, u64) {
+        self.0
+            .inboxes
+            .iter()
+            .map(|inbox| inbox.counts())
+            .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
+    }
+
     pub(super) fn ready_count(&self) -> usize {
         self.0.inboxes.iter().map(|inbox| inbox.ready_count()).sum()
     }

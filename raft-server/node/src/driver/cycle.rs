@@ -52,9 +52,9 @@ pub(super) const INLINE_REQUESTS_MAX: usize = 8;
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
-/// ended when the guard reports that the node has stopped.
+/// ended when the guard reports that the node has stopped. The parts that only a review uses are in boxes, so that a
+/// pass does not prefetch them.
 pub(crate) struct Driver {
-    /// With it the driver would be just above a size class of allocators.
     pub(super) core: Box<raft_core::Node>,
     pub(super) clock: Clock,
     /// The core's time in the current cycle.
@@ -77,17 +77,17 @@ pub(crate) struct Driver {
     pub(super) requests: PendingRequests,
     pub(super) forwarding: Forwarding,
     pub(super) forwarded: ForwardedCommands,
-    pub(super) digests: DigestComparison,
+    pub(super) digests: Box<DigestComparison>,
     pub(super) health: HealthWatch,
     pub(super) handover: Handover,
     pub(super) stored_commit: StoredCommit,
     pub(super) transport: Arc<dyn Transport>,
-    pub(super) peers: PeerSet,
+    pub(super) peers: Box<PeerSet>,
     pub(super) life: Box<Life>,
     pub(super) waiting: Option<Box<Waiting>>,
     pub(super) threads: Threads,
     pub(super) snapshots: SnapshotDispatch,
-    events: EventLog,
+    events: Box<EventLog>,
     pub(super) counters: Arc<Counters>,
     /// The leadership at the end of the last cycle.
     pub(super) leadership: Leadership,
@@ -138,16 +138,16 @@ impl Driver {
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             forwarded: ForwardedCommands::new(true),
-            digests: DigestComparison::new(Arc::clone(&shared)),
+            digests: Box::new(DigestComparison::new(Arc::clone(&shared))),
             health: HealthWatch::default(),
             handover: Handover::default(),
             transport,
-            peers,
+            peers: Box::new(peers),
             life,
             waiting: None,
             threads,
             snapshots: SnapshotDispatch::new(shared.snapshots(), Arc::clone(&shared.mailbox)),
-            events: EventLog::new(Arc::clone(&counters), shared.events.publisher()),
+            events: Box::new(EventLog::new(Arc::clone(&counters), shared.events.publisher())),
             counters,
             halt: None,
             drain_time_max,
@@ -193,7 +193,9 @@ impl Driver {
             end_turn();
         }
         self.step_completions(&mut arrivals);
-        self.step_snapshots(&mut arrivals);
+        if arrivals.has_rare {
+            self.step_snapshots(&mut arrivals);
+        }
         self.examine_health(has_paused);
         self.step_messages(&mut arrivals);
         self.review.is_on |= self.review.is_flagged;

@@ -95,7 +95,10 @@ impl HostedDriver {
     pub fn prefetch(&self, depth: usize) {
         let driver = &*self.driver;
         match depth {
-            0 => prefetch(driver),
+            0 => {
+                prefetch(driver);
+                self.taken.as_deref().into_iter().for_each(prefetch);
+            }
             1 => {
                 prefetch(&*driver.core);
                 prefetch(&*driver.life);
@@ -106,7 +109,8 @@ impl HostedDriver {
                 driver.threads.prefetch();
             }
             2 => {
-                prefetch(driver.core.config());
+                self.taken.iter().for_each(|taken| taken.prefetch());
+                driver.shared.apply_waiters.prefetch();
                 driver.shared.log_holds.prefetch();
                 driver.schedule.iter().for_each(|schedule| schedule.prefetch());
                 driver.life.prefetch();

@@ -15,15 +15,17 @@ impl Driver {
     /// Proposals may wait for a later cycle. No transfer, change of the membership, admin command, status or
     /// shutdown overtakes them.
     pub(super) fn step_requests(&mut self, arrivals: &mut Arrivals) {
-        self.hold_requests(arrivals);
-        if !arrivals.transfers.is_empty()
-            || !arrivals.membership_changes.is_empty()
-            || !arrivals.admin_commands.is_empty()
-        {
-            self.step_proposals();
+        if self.review.is_on {
+            self.hold_requests(arrivals);
+            if !arrivals.transfers.is_empty()
+                || !arrivals.membership_changes.is_empty()
+                || !arrivals.admin_commands.is_empty()
+            {
+                self.step_proposals();
+            }
+            self.step_transfers(arrivals);
+            self.step_admin_commands(arrivals);
         }
-        self.step_transfers(arrivals);
-        self.step_admin_commands(arrivals);
         let backlog = Backlog::of(&self.core);
         self.next_batch.add(&mut arrivals.proposals, backlog, self.now);
         if arrivals.shutdown
@@ -33,7 +35,9 @@ impl Driver {
             self.step_proposals();
         }
         self.step_reads(&mut arrivals.reads);
-        self.read_entries(&mut arrivals.entries_requests);
+        if self.review.is_on {
+            self.read_entries(&mut arrivals.entries_requests);
+        }
     }
 
     /// A store may still return entries that the core has removed.

@@ -223,6 +223,7 @@ impl Life {
 
     /// Prefetches what each message is checked against.
     pub(crate) fn prefetch_peers(&self) {
+        prefetch(&*self.own.in_force.1);
         for (introduction, _) in self.gate.introduced() {
             prefetch(&introduction.sender.incarnation);
             prefetch(&introduction.refuses);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Mailbox;
+use crate::prefetch::prefetch;
 
 /// Counts the [`PromptApply`] values of a node.
 #[derive(Debug, Default)]
@@ -23,6 +24,10 @@ impl ApplyWaiters {
             mailbox.post(|_| {});
         }
         PromptApply(Arc::clone(&self.0))
+    }
+
+    pub(crate) fn prefetch(&self) {
+        prefetch(&*self.0);
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -16,6 +16,7 @@ use super::request::{
 use super::snapshot_report::{SnapshotReport, SnapshotRequest};
 use crate::consistency::AppliedCommand;
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
+use crate::prefetch::prefetch;
 
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]
@@ -91,6 +92,13 @@ pub(crate) enum ApplierReport {
 }
 
 impl Arrivals {
+    /// Prefetches the first item of each usual kind.
+    pub(crate) fn prefetch(&self) {
+        self.messages.first().into_iter().for_each(prefetch);
+        self.proposals.first().into_iter().for_each(prefetch);
+        self.applier_reports.first().into_iter().for_each(prefetch);
+    }
+
     /// Ends the requests that a driver has not taken before it stopped.
     pub(crate) fn refuse_requests(self) {
         for proposal in self.proposals {

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::arrivals::Arrivals;
+use crate::prefetch::prefetch;
 
 /// A worker keeps so many empty [`Arrivals`], each with room for at most so many items.
 const SPARES_MAX: usize = 512;
@@ -30,7 +31,10 @@ impl Owner {
     }
 
     pub(crate) fn take_spare(&self) -> Box<Arrivals> {
-        let spare = self.spares.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let mut spares = self.spares.lock().unwrap_or_else(PoisonError::into_inner);
+        let spare = spares.pop();
+        spares.last().into_iter().for_each(|next| prefetch(&**next));
+        drop(spares);
         spare.unwrap_or_default()
     }
 

@@ -19,6 +19,7 @@ use crate::mailbox::{Mailbox, SnapshotReport};
 use crate::observation::counters::Counters;
 use crate::observation::refused_snapshots::RefusedSnapshots;
 use crate::observation::transfers::{TransferProgress, Transfers};
+use crate::prefetch::prefetch;
 use crate::published::Published;
 
 /// The snapshot store of a node, and what its parts share about it.
@@ -140,6 +141,11 @@ impl Snapshots {
 
     pub(super) fn state_check(&self) -> Option<&StateCheck> {
         self.state_check.get()?.as_ref()
+    }
+
+    /// Prefetches what each flush changes.
+    pub(crate) fn prefetch(&self) {
+        prefetch(&self.applied);
     }
 
     /// The state machine has applied and flushed every entry up to this one.

@@ -1,7 +1,7 @@
 //! The space that the log may take while followers are replicated by snapshots, and whether the space is low.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -23,7 +23,8 @@ pub(super) struct SpareSpace {
     disk: DiskBudget,
     bytes: Mutex<Option<u64>>,
     is_low: AtomicBool,
-    asked: watch::Sender<()>,
+    /// Not set if the disk is read at each question.
+    asked: OnceLock<watch::Sender<()>>,
 }
 
 impl SpareSpace {
@@ -32,13 +33,17 @@ impl SpareSpace {
             disk,
             bytes: Mutex::new(None),
             is_low: AtomicBool::new(false),
-            asked: watch::Sender::new(()),
+            asked: OnceLock::new(),
         }
     }
 
     /// The spare bytes; `None` if they are not known. A leader asks with each tick.
     pub(super) fn bytes(&self) -> Option<u64> {
-        self.asked.send_replace(());
+        match self.asked.get() {
+            Some(asked) => asked.send_replace(()),
+            None if self.disk.may_block => {}
+            None => self.sample(),
+        }
         *self.known()
     }
 
@@ -56,10 +61,15 @@ impl SpareSpace {
 
     /// Samples when the bytes are asked for and the last sample is old, for as long as the node exists.
     pub(super) fn watch(self: &Arc<Self>, host: &Host) {
+        // A host reads its disk for all groups, and a task for each would only take memory.
+        if host.pool.is_some() && !self.disk.may_block {
+            return;
+        }
         // Neither the node nor its stores may stay open for this task.
         let watched = Arc::downgrade(self);
         let is_simulated = host.is_simulated();
-        let (mut asked, mut sampled) = (self.asked.subscribe(), Instant::now());
+        let (mut asked, mut sampled) =
+            (self.asked.get_or_init(watch::Sender::default).subscribe(), Instant::now());
         host.spawn(async move {
             while asked.changed().await.is_ok() {
                 if sampled.elapsed() < INTERVAL {
