@@ -5,6 +5,7 @@ mod control;
 mod explore;
 #[cfg(feature = "nodes")]
 mod group_liveness;
+mod group_passes;
 #[cfg(feature = "nodes")]
 mod group_swarm;
 #[cfg(feature = "nodes")]

@@ -143,6 +143,9 @@ impl GroupHostBuilder {
     /// The host calls it once for all groups that have flushed meanwhile, before their callers get outputs and before it
     /// calls their state machines again.
     ///
+    /// No call follows a restore or a write that has to be durable. Such a write must itself write the batch first, and
+    /// must wait for a call in progress.
+    ///
     /// Calls may block, and do not overlap. Other groups may add to the batch during a call. After an error or a panic,
     /// each group stops at its next flush, until the host is started again.
     #[must_use]

@@ -19,8 +19,8 @@ impl Rate {
         is_admitted
     }
 
-    /// Nothing is earned until a whole interval from now.
-    pub(crate) fn use_up(&mut self, now: Instant, interval: Duration, burst: u32) {
-        self.0 = Some(now + burst * interval);
+    /// The next event is earned so much later, but at most a whole interval from now.
+    pub(crate) fn delay(&mut self, by: Duration, now: Instant, interval: Duration, burst: u32) {
+        self.0 = self.0.map(|at| (at + by).min(now + burst * interval));
     }
 }

@@ -21,13 +21,13 @@ const BURST: u32 = 256;
 pub(super) struct AnnouncementRate(Mutex<Rate>);
 
 impl AnnouncementRate {
-    /// Counts an announcement, unless it exceeds the rate. A refusal restarts the interval, so a host that is far above the
-    /// rate announces almost nothing.
+    /// Counts an announcement, unless it exceeds the rate. A refusal counts as half of one, so the announcements
+    /// fade out between the rate and twice the rate.
     pub(super) fn admit(&self, now: Instant) -> bool {
         let mut rate = lock(&self.0);
         let is_admitted = rate.admit(now, INTERVAL, BURST);
         if !is_admitted {
-            rate.use_up(now, INTERVAL, BURST);
+            rate.delay(INTERVAL / 2, now, INTERVAL, BURST);
         }
         is_admitted
     }
@@ -45,9 +45,14 @@ mod tests {
     }
 
     #[test]
-    fn host_that_stays_above_the_rate_announces_nothing() {
-        let (rate, start) = (AnnouncementRate::default(), Instant::now());
-        let admitted = Vec::from_iter((0..2_000).map(|at| rate.admit(start + at * INTERVAL / 4)));
-        assert!(!admitted[1_000..].contains(&true));
+    fn host_announces_less_the_further_it_is_above_the_rate() {
+        let in_tenth_second = |wanted: u32| {
+            let (rate, start) = (AnnouncementRate::default(), Instant::now());
+            let admitted = (0..10 * wanted)
+                .filter(|&at| rate.admit(start + Duration::from_secs(at.into()) / wanted));
+            admitted.filter(|&at| at >= 9 * wanted).count()
+        };
+        let [near, far] = [1_100, 3_000].map(in_tenth_second);
+        assert!(near > 850 && far == 0, "{near} and {far}");
     }
 }

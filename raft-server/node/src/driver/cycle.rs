@@ -173,15 +173,16 @@ impl Driver {
         self.now = now;
         self.review.begin_cycle(now, arrivals.has_rare);
         let applied = self.core.applied_index();
-        if self.is_resting() || was_muted {
+        let was_resting = self.is_resting();
+        if was_resting || was_muted {
             self.pauses.excuse(self.now);
         }
         if self.pauses.delays_heartbeats(self.now, &self.core) {
             self.counters.late_heartbeats.add(1);
         }
-        let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
+        let has_paused =
+            self.pauses.on_cycle(self.now, &mut self.core, self.review.is_on || was_resting);
         if self.review.is_on {
-            self.pauses.keep_clock_running(&self.core);
             self.shared.sleepers.on_cycle(Instant::now());
         }
         if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {

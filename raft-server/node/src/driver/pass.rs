@@ -17,7 +17,7 @@ use crate::mailbox::{Arrivals, Deferral, Mailbox, Owner, WorkerInbox};
 use crate::observation::health::Health;
 use crate::prefetch::prefetch;
 
-/// The least number of reviews in an election timeout. The running clock depends on them.
+/// The reviews of a busy group in an election timeout.
 const REVIEWS_MIN: u32 = 4;
 /// A follower with more entries to apply keeps its state machine busy.
 const DEFERRED_ENTRIES_MAX: u64 = 8;
@@ -46,7 +46,7 @@ pub struct HostedDriver {
     /// As of the last review.
     rare_deadline: Timestamp,
     needs_followers: bool,
-    /// Nothing is deferred before this time: after a rare arrival, a follower or an operator may be waiting.
+    /// Nothing is deferred before this time: a follower or an operator may be waiting.
     defers_from: Timestamp,
 }
 
@@ -125,7 +125,7 @@ impl HostedDriver {
         let (driver, entered) = (&mut *self.driver, self.span.enter());
         let now = driver.clock.at(reading);
         let arrivals = self.taken.take().unwrap_or_else(|| pass.owner.take_spare());
-        let has_rare = arrivals.has_rare;
+        let (has_rare, has_forwarded) = (arrivals.has_rare, arrivals.has_forwarded);
         let was_committed = driver.core.commit_index() == driver.core.last_log().index;
         driver.arrivals = Some(arrivals);
         driver.effects = mem::take(&mut pass.effects);
@@ -149,7 +149,7 @@ impl HostedDriver {
         if let Some(spare) = driver.arrivals.take().filter(|_| !has_rare) {
             pass.owner.keep_spare(spare);
         }
-        if has_rare {
+        if has_rare || has_forwarded {
             self.defers_from = now.after(driver.core.config().heartbeat_interval);
         }
         if driver.review.is_on {
@@ -187,7 +187,13 @@ impl HostedDriver {
         }
         let last = core.last_log().index;
         match core.heartbeat_rounds() {
-            Some(_) if was_committed && core.commit_index() < last => Deferral::Persisted,
+            Some(_)
+                if was_committed
+                    && core.commit_index() < last
+                    && core.commit_index() <= core.persisted_index() =>
+            {
+                Deferral::Persisted
+            }
             // The responses to the heartbeat with the commit index let the group rest.
             Some((_, confirmed)) if core.commit_index() == last && !core.is_commit_announced() => {
                 Deferral::Acknowledgements { term: core.term(), last, confirmed }

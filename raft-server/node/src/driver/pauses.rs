@@ -15,12 +15,13 @@ const CYCLES_MIN: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Pauses {
     last_cycle: Timestamp,
+    clock_updated: Timestamp,
     running_clock: Arc<RunningClock>,
 }
 
 impl Pauses {
     pub(super) const fn new(now: Timestamp, running_clock: Arc<RunningClock>) -> Self {
-        Self { last_cycle: now, running_clock }
+        Self { last_cycle: now, clock_updated: now, running_clock }
     }
 
     /// When the next cycle is due, if nothing arrives.
@@ -44,18 +45,23 @@ impl Pauses {
 
     /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that, and
     /// returns true then.
-    pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) -> bool {
+    pub(super) fn on_cycle(
+        &mut self,
+        now: Timestamp,
+        core: &mut Node,
+        updates_clock: bool,
+    ) -> bool {
         let has_paused = now.since(self.last_cycle) > gap_max(core);
         if has_paused {
             core.resume(now);
         }
         self.last_cycle = now;
+        // The next cycle comes within half of the gap, so a recent update still covers it.
+        if updates_clock || now.since(self.clock_updated) >= gap_max(core) / 4 {
+            self.clock_updated = now;
+            self.running_clock.on_cycle(gap_max(core));
+        }
         has_paused
-    }
-
-    /// Must be called more often than a pause lasts.
-    pub(super) fn keep_clock_running(&self, core: &Node) {
-        self.running_clock.on_cycle(gap_max(core));
     }
 }
 

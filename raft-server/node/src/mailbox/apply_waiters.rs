@@ -20,8 +20,8 @@ impl ApplyWaiters {
     /// The first waiter wakes the driver, which may have entries that wait.
     pub(crate) fn add(&self, mailbox: &Mailbox) -> PromptApply {
         let is_first = self.0.fetch_add(1, Ordering::SeqCst) == 0;
-        if is_first && (mailbox.is_attached() || !mailbox.limits().apply_delay_max.is_zero()) {
-            mailbox.post(|_| {});
+        if is_first {
+            mailbox.hurry_applying();
         }
         PromptApply(Arc::clone(&self.0))
     }

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use raft_core::ports::{QueryError, StateDigest};
 use raft_core::recording::Recording;
 use raft_core::{
-    ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
+    ApplyFailure, Body, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
+    Term,
 };
 use tokio::sync::oneshot;
 
@@ -21,8 +22,10 @@ use crate::prefetch::prefetch;
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]
 pub(crate) struct Arrivals {
-    /// Whether there is more than proposals, reads, appends, their responses, and reports of progress.
+    /// Whether there is more than proposals and reads, the messages that serve them, and reports of progress.
     pub(crate) has_rare: bool,
+    /// Whether a follower has forwarded a proposal or a read.
+    pub(crate) has_forwarded: bool,
     /// From peers, in the order of arrival.
     pub(crate) messages: Vec<Message>,
     /// The weight of `messages`.
@@ -99,6 +102,25 @@ impl Arrivals {
         self.applier_reports.first().into_iter().for_each(prefetch);
     }
 
+    pub(super) fn note_kind_of(&mut self, message: &Message) {
+        // Introductions and probes have the usual forms, in term 0.
+        self.has_rare |= message.term() == Term(0);
+        match message.body() {
+            Body::AppendEntries(_)
+            | Body::AppendEntriesResponse(_)
+            | Body::ProposeResponse(_)
+            | Body::ReadIndexResponse(_) => {}
+            Body::Propose(_) | Body::ReadIndex(_) => self.has_forwarded = true,
+            Body::PreVote(_)
+            | Body::PreVoteResponse(_)
+            | Body::RequestVote(_)
+            | Body::RequestVoteResponse(_)
+            | Body::InstallSnapshot(_)
+            | Body::TimeoutNow(_)
+            | Body::TimeoutNowResponse(_) => self.has_rare = true,
+        }
+    }
+
     /// Ends the requests that a driver has not taken before it stopped.
     pub(crate) fn refuse_requests(self) {
         for proposal in self.proposals {
@@ -134,7 +156,7 @@ impl Arrivals {
 
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
     pub(crate) const fn reset_weights(&mut self) {
-        self.has_rare = false;
+        (self.has_rare, self.has_forwarded) = (false, false);
         self.message_bytes = 0;
         self.proposal_bytes = 0;
         self.read_bytes = 0;

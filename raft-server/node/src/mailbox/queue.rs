@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use raft_core::recording::Recording;
-use raft_core::{Body, Budget, Message, PersistId, Refusal, Term};
+use raft_core::{Budget, Message, PersistId, Refusal};
 use raft_inline_tasks::is_in_turn;
 use tokio::sync::oneshot;
 
@@ -202,11 +202,7 @@ impl Mailbox {
         for (message, bytes) in messages {
             is_deferred &= state.deferral.covers(&message);
             let queued = state.arrivals();
-            queued.has_rare |= message.term() == Term(0)
-                || !matches!(
-                    message.body(),
-                    Body::AppendEntries(_) | Body::AppendEntriesResponse(_)
-                );
+            queued.note_kind_of(&message);
             let total = queued.message_bytes.saturating_add(bytes);
             let full = queued.messages.len() >= self.limits.inbox_messages_max
                 || total > self.limits.inbox_bytes_max;
@@ -249,8 +245,12 @@ impl Mailbox {
         self.state().owner = Some((owner, key));
     }
 
-    pub(crate) fn is_attached(&self) -> bool {
-        self.state().owner.is_some()
+    /// Wakes the driver if it may hold back entries for the state machine, or their report.
+    pub(super) fn hurry_applying(&self) {
+        let state = self.state();
+        if state.owner.is_some() || !self.limits.apply_delay_max.is_zero() {
+            wake_for_usual(state);
+        }
     }
 
     /// Takes the content for a worker, and ends the deferral.
