@@ -238,7 +238,7 @@ impl Driver {
         if self.is_resting() {
             self.shared.running_clock.on_rest();
         }
-        if self.review.is_on && (is_idle && !self.watches_leader() || self.is_resting()) {
+        if is_idle && !self.watches_leader() || self.is_resting() {
             self.shrink();
         }
         outcome
@@ -312,6 +312,7 @@ impl Driver {
                 }
                 Effect::TakeSnapshot => self.snapshots.take(),
                 Effect::SendSnapshot(message) => {
+                    self.review.is_flagged = true;
                     self.snapshots.send(message, self.now, &*self.transport)
                 }
                 Effect::RestoreSnapshot(last) => self.threads.restore(last),

@@ -12,7 +12,8 @@ impl Driver {
     /// Leaves the ticks to the host of the node, if it has one.
     pub(crate) fn scheduled_by(mut self, start: Option<StartSchedule>) -> Self {
         if let Some(start) = start {
-            let doorbell = Doorbell(Arc::clone(&self.shared.mailbox));
+            let doorbell =
+                Doorbell(Arc::clone(&self.shared.mailbox), Arc::clone(&self.shared.refusals));
             doorbell.ring();
             self.schedule = Some(start(doorbell));
             // Thousands of groups would keep gigabytes, and never write to memory that is in the cache.

@@ -19,6 +19,8 @@ use crate::prefetch::prefetch;
 
 /// The reviews of a busy group in an election timeout.
 const REVIEWS_MIN: u32 = 4;
+/// After a review in a rest, the next one is due after so many election timeouts.
+const TIMEOUTS_AFTER_REST: u32 = 10;
 /// A follower with more entries to apply keeps its state machine busy.
 const DEFERRED_ENTRIES_MAX: u64 = 8;
 
@@ -168,13 +170,20 @@ impl HostedDriver {
     fn plan_review(&mut self) {
         let driver = &mut *self.driver;
         self.rare_deadline = driver.rare_deadline();
+        driver.review.covers_rests = driver.is_resting() && !driver.snapshots.may_have_spare();
         let is_calm = driver.is_steady()
             && driver.peers.is_settled()
             && driver.life.is_calm()
             && driver.forwarding.is_idle()
             && driver.waiting.is_none()
             && driver.drain_deadline.is_none();
-        let next = driver.now.after(driver.core.election_timeout_min() / REVIEWS_MIN);
+        let timeout = driver.core.election_timeout_min();
+        let pause = if driver.review.covers_rests {
+            timeout.saturating_mul(TIMEOUTS_AFTER_REST)
+        } else {
+            timeout / REVIEWS_MIN
+        };
+        let next = driver.now.after(pause);
         driver.review.due_at = if is_calm { next.min(self.rare_deadline) } else { Timestamp(0) };
         self.needs_followers = is_calm && driver.core.membership().voters.len() > 1;
     }
@@ -182,7 +191,7 @@ impl HostedDriver {
     /// `was_committed` is whether the whole log was committed before this cycle.
     fn deferral(&self, was_committed: bool) -> Deferral {
         let Driver { core, now, requests, shared, .. } = &*self.driver;
-        if !self.needs_followers || *now < self.defers_from {
+        if !self.needs_followers || self.driver.is_resting() || *now < self.defers_from {
             return Deferral::Nothing;
         }
         let last = core.last_log().index;
@@ -220,10 +229,11 @@ impl HostedDriver {
 }
 
 impl Driver {
-    /// Whether the group is at work under a leadership that its host supports. A rest begins with a review.
+    /// Whether the last review still holds. It does only under a leadership that the host supports.
     fn is_steady(&self) -> bool {
         !self.review.is_flagged
             && self.health.own == Health::Healthy
-            && self.schedule.as_ref().is_some_and(|it| it.watches_leader() && !it.withholds_ticks())
+            && self.watches_leader()
+            && (!self.is_resting() || self.review.covers_rests)
     }
 }

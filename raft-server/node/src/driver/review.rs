@@ -1,7 +1,7 @@
 //! When a cycle includes the rare concerns: life cycle, peers, digests, snapshots and forwarded changes.
 //!
 //! A cycle that includes them is a *review*. A single node makes one each time, because its cycles carry many writes. A
-//! group with a stable leadership makes one only on a flag, and a few times in an election timeout.
+//! group with a stable leadership makes one only on a flag, and from time to time.
 
 use std::mem;
 
@@ -15,6 +15,8 @@ pub(super) struct Review {
     pub(super) is_on: bool,
     /// Every cycle from this time on is a review.
     pub(super) due_at: Timestamp,
+    /// Whether the last review found the group asleep, with nothing that later writes could bring up.
+    pub(super) covers_rests: bool,
 }
 
 impl Review {

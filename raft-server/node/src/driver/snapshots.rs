@@ -322,6 +322,11 @@ impl SnapshotDispatch {
         }
     }
 
+    /// Whether further writes can make a snapshot spare.
+    pub(crate) const fn may_have_spare(&self) -> bool {
+        self.spare.is_held()
+    }
+
     /// When [`remove_spare`](Self::remove_spare) has to be called.
     pub(crate) const fn deadline(&self) -> Option<Timestamp> {
         self.spare.deadline

@@ -22,6 +22,10 @@ impl SpareSnapshot {
         (self.held, self.deadline) = (self.held.max(Some(last)), None);
     }
 
+    pub(super) const fn is_held(&self) -> bool {
+        self.held.is_some()
+    }
+
     pub(super) const fn on_removed(&mut self) {
         self.held = None;
     }

@@ -6,6 +6,7 @@ use raft_core::{Input, Node, NodeId, Timestamp};
 
 use crate::history::Removal;
 use crate::mailbox::Mailbox;
+use crate::observation::peer_refusals::PeerRefusals;
 use crate::prefetch::prefetch;
 
 /// The side of a host in the driver of one group. The driver calls it with its core.
@@ -89,12 +90,13 @@ pub struct Turn {
 
 /// Makes a driver run a cycle.
 #[derive(Clone, Debug)]
-pub struct Doorbell(pub(crate) Arc<Mailbox>);
+pub struct Doorbell(pub(crate) Arc<Mailbox>, pub(crate) Arc<PeerRefusals>);
 
 impl Doorbell {
     /// Prepares an arrival at the driver.
     pub fn prefetch(&self) {
         prefetch(&*self.0);
+        prefetch(&*self.1);
     }
 
     /// Never blocks.
