@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,8 @@ const FAST_TICK: Duration = Duration::new(61, 1_001_001);
 const OTHER_SEEDS: u64 = 8;
 /// How often equal processes must agree before a difference is attributed to their surroundings.
 const CONTROL_RUNS: usize = 4;
-const SHRINK_TIME_MAX: Duration = Duration::from_secs(10);
+/// Each attempt runs two processes.
+const SHRINK_ATTEMPTS_MAX: usize = 200;
 const SHOWN_COMMANDS_MAX: usize = 10;
 
 const CLOCK: &str = "the state machine reads the clock: put the time into the command";
@@ -153,14 +154,15 @@ impl Processes<'_> {
 
     /// Removes ever shorter sequences of commands, as long as the processes still differ.
     fn shrink(&self, mut smallest: Divergence, both: [Surroundings; 2]) -> Divergence {
-        let began = Instant::now();
+        let mut attempts = 0;
         let (mut from, mut length) = (0, smallest.requests.commands.len() / 2);
-        while length > 0 && began.elapsed() < SHRINK_TIME_MAX {
+        while length > 0 && attempts < SHRINK_ATTEMPTS_MAX {
             let mut fewer = smallest.requests.clone();
             if from + length > fewer.commands.len() || length == fewer.commands.len() {
                 (from, length) = (0, length / 2);
                 continue;
             }
+            attempts += 1;
             fewer.commands.drain(from..from + length);
             let [Ok(first), Ok(second)] = both.map(|one| self.run(one, &fewer)) else { break };
             match self.compare(&fewer, &first, &second) {
