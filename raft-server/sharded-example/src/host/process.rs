@@ -41,7 +41,6 @@ pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<
     let peers = HOSTS.map(|peer| PeerAddress::new(peer, layout.peer_address(peer).to_string()));
     let host = GroupHost::over_quic(&data, &tls, layout.peer_address(node))?
         .peers(peers.into())
-        .sleep_after(Duration::from_millis(500))
         .start()
         .await?;
     let beside =
