@@ -139,3 +139,20 @@ async fn idle_member_keeps_a_snapshot_only_if_its_state_machine_is_not_durable()
         assert_eq!(read(&hosts[2], group).await, "ab");
     }
 }
+
+#[tokio::test]
+async fn sleeping_leader_compacts_the_entries_that_a_stream_releases() {
+    let mut settings = GroupHost::settings();
+    settings.compaction.kept_entries_max = 2;
+    let host = builder(&Hub::new(), 1).settings(settings).start().await.unwrap();
+    let machine = Stored { durable: Some(LogIndex::ZERO), ..Stored::default() };
+    let member = host.create(GroupId(0), Start::empty(voters([1])), machine).await.unwrap();
+    let stream = member.commands(LogIndex(1));
+    for _ in 0..20 {
+        write(&host, 0, "0123456789").await;
+    }
+    until("it sleeps", || host.status().asleep == 1).await;
+    let held_bytes = host.status().log_live_bytes;
+    drop(stream);
+    until("it compacts", || host.status().log_live_bytes + 150 < held_bytes).await;
+}

@@ -291,6 +291,8 @@ impl SnapshotDispatch {
                 }
                 vec![Input::SnapshotTaken(SnapshotTaken::Failed)]
             }
+            // This changes no index, and has the core apply its policy of compaction.
+            SnapshotReport::Released => vec![Input::DurablyApplied(LogIndex::ZERO)],
             SnapshotReport::Sent(sent) => {
                 self.sending.remove(&sent.to);
                 vec![Input::SnapshotSent(sent)]

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::node_handle::NodeHandle;
 use crate::error::StreamError;
-use crate::mailbox::{EntriesRequest, LogHold};
+use crate::mailbox::{EntriesRequest, LogHold, Mailbox, SnapshotReport};
 use crate::shared::Shared;
 
 /// What a stream keeps from compaction by default.
@@ -32,7 +32,13 @@ pub struct CommandStream {
     /// The entries from the beginning of the last read on: the consumer may not be done with them.
     retention: Retention,
     hold: LogHold,
+    /// Dropped after the hold. `None` in a single node.
+    releases: Option<Releases>,
 }
+
+/// Tells the driver that a hold has shrunk or ended. An idle group of a host has no tick with which it would compact.
+#[derive(Debug)]
+struct Releases(Arc<Mailbox>);
 
 impl NodeHandle {
     /// The committed commands from the index `from` on, for a capture of changes. Entries without a command are
@@ -44,7 +50,17 @@ impl NodeHandle {
         let read_to = LogIndex(from.get().saturating_sub(1));
         let mut retention = Retention { after: read_to, bytes_max: KEPT_BYTES_MAX };
         let hold = shared.log_holds.hold(&mut retention);
-        CommandStream { shared, read_to, commands: VecDeque::new(), reading: None, retention, hold }
+        let is_hosted = shared.snapshots().is_some_and(|it| it.permits().is_some());
+        let releases = is_hosted.then(|| Releases(Arc::clone(&shared.mailbox)));
+        CommandStream {
+            shared,
+            read_to,
+            commands: VecDeque::new(),
+            reading: None,
+            retention,
+            hold,
+            releases,
+        }
     }
 }
 
@@ -87,6 +103,7 @@ impl CommandStream {
             None => {
                 self.retention.after = self.read_to;
                 self.hold.set(self.retention);
+                self.releases.iter().for_each(Releases::report);
                 let from = self.read_to.next();
                 let last = self.shared.applied_to(from).await.ok_or(StreamError::Stopped)?;
                 let (outcome, reading) = oneshot::channel();
@@ -98,5 +115,17 @@ impl CommandStream {
         let read = reading.await;
         self.reading = None;
         read.unwrap_or(Err(StreamError::Stopped))
+    }
+}
+
+impl Releases {
+    fn report(&self) {
+        self.0.post(|arrivals| arrivals.snapshot_reports.push(SnapshotReport::Released));
+    }
+}
+
+impl Drop for Releases {
+    fn drop(&mut self) {
+        self.report();
     }
 }

@@ -24,6 +24,8 @@ pub(crate) enum SnapshotReport {
     Unreadable(LogId),
     /// No snapshot could be taken, for this reason.
     NotTaken(String),
+    /// A stream of commands no longer holds some entries.
+    Released,
     /// A transfer has ended.
     Sent(SnapshotSent),
     /// The message of a snapshot whose data is in the store: complete, verified and durable.
