@@ -5,13 +5,14 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{GroupId, MembershipChange, Priority, ReadConsistency, Term};
+use raft_core::{Budget, GroupId, MembershipChange, Priority, ReadConsistency, Refusal, Term};
 use raft_server_groups::Start;
+use raft_server_node::ProposeError;
 use raft_testkit::Counter;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::linked_hosts::{Hosts, LONG, Links, NODES};
+use crate::linked_hosts::{Hosts, LONG, Links, NODES, RESERVE_BYTES};
 
 const SECOND: Duration = Duration::from_secs(1);
 const DISTANT: Links = Links { delay: Duration::from_millis(150), ..Links::QUICK };
@@ -201,5 +202,27 @@ async fn full_link_carries_writes_causes_no_election_and_hardly_delays_another_g
             bytes * 100_000 / began.elapsed().as_millis() / u128::from(links.bytes_per_second);
         assert!(percent >= 80, "{percent} %");
         assert_eq!(terms(&hosts), before);
+    }
+}
+
+/// The command could not be committed, and no membership change after it either.
+#[tokio::test(start_paused = true)]
+async fn idle_leader_refuses_a_command_for_which_no_quorum_has_space() {
+    for (free_bytes, is_third_down) in [(0, false), (0, true), (RESERVE_BYTES - 1, false)] {
+        let hosts = hosts_with(1, Links::QUICK).await;
+        hosts.free_bytes.lock().unwrap().insert(NODES[1], free_bytes);
+        if is_third_down {
+            hosts.all[2].shutdown().await;
+        } else {
+            hosts.free_bytes.lock().unwrap().insert(NODES[2], free_bytes);
+        }
+        sleep(LONG).await;
+        let outcome = hosts.member(0, 0).propose("1".into()).await;
+        let Err(ProposeError::Refused(Refusal::Busy { budget: Budget::DiskSpace, .. })) = outcome
+        else {
+            panic!("{outcome:?}")
+        };
+        hosts.free_bytes.lock().unwrap().remove(&NODES[1]);
+        write(&hosts, 0, 0).await;
     }
 }

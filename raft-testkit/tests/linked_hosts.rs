@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub(crate) const CLUSTER: ClusterId = ClusterId(1);
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub(crate) const LONG: Duration = Duration::from_secs(20);
+pub(crate) const RESERVE_BYTES: u64 = 1 << 20;
 
 /// Each direction between two hosts. Only the messages of groups wait for each other.
 #[derive(Clone, Copy)]
@@ -104,12 +105,15 @@ impl Transport for Linked {
 pub(crate) struct Hosts {
     pub(crate) all: Vec<GroupHost>,
     pub(crate) network: Arc<Network>,
+    /// The free bytes of the hosts whose disks are not empty.
+    pub(crate) free_bytes: Arc<Mutex<BTreeMap<NodeId, u64>>>,
     links: Links,
 }
 
 impl Hosts {
     pub(crate) async fn start(links: Links) -> Self {
-        let mut hosts = Self { all: Vec::new(), network: Arc::default(), links };
+        let mut hosts =
+            Self { all: Vec::new(), network: Arc::default(), free_bytes: Arc::default(), links };
         for node in NODES {
             hosts.all.push(hosts.start_one(node, Incarnation(1), true).await);
         }
@@ -169,12 +173,15 @@ impl Hosts {
             tokio::spawn(Arc::clone(&network).carry(links, queue));
             (to, sender)
         });
+        let free = Arc::clone(&self.free_bytes);
         let builder =
             GroupHost::builder(Identity { cluster: CLUSTER, group: GroupId(0), node, incarnation })
                 .simulated(node.get(), move |_| machine.host())
                 .peers(NODES.map(|peer| PeerAddress::new(peer, "")).into())
                 .host_liveness(has_liveness)
                 .spread_leaders(false)
+                .reserve_bytes(RESERVE_BYTES)
+                .free_bytes(move || Ok(*free.lock().unwrap().get(&node).unwrap_or(&u64::MAX)))
                 .store(MemLogStore::new())
                 .snapshots(MemSnapshotStores::new())
                 .connect(move |inbox| {

@@ -270,7 +270,7 @@ impl GroupHostBuilder {
         let watch = Watch::new(identity.node, silent_ticks_max(&settings));
         let liveness =
             Liveness::new(self.keeps_liveness && settings.pre_vote && settings.check_quorum);
-        let watcher = Arc::new(Watcher::new(watch, wires, liveness));
+        let watcher = Arc::new(Watcher::new(watch, wires, liveness, Arc::clone(&disk.space)));
         let mut scheduler = Scheduler::new(
             Arc::clone(&watcher),
             &limits,

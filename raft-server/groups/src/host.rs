@@ -247,6 +247,8 @@ impl GroupHost {
     ///
     /// A [draining](Self::drain) host does not report the groups that it has destroyed. A new leader also sends to the member
     /// that was removed last, and a decommissioned host must not join again.
+    ///
+    /// Once the [shards](crate::shards::Shards::open) are open, only ordinary groups are reported. So open them first.
     pub fn on_unknown_group(&self, callback: impl Fn(UnknownGroup) + Send + Sync + 'static) {
         let parts = Arc::downgrade(self.parts());
         let callback = move |unknown: UnknownGroup| {

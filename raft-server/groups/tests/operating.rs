@@ -111,12 +111,12 @@ async fn decommission_continues_from_every_step_and_the_members_are_collected() 
     create(&hosts, 0..GROUPS).await;
     join_all((0..GROUPS).map(|group| read(&hosts[0], group))).await;
     let spare = spare_host(&hub, &hosts).await;
-    // An earlier attempt has added a learner to one group, and a voter to another.
+    // An earlier attempt has added a learner to one group. Another group has a voter to spare.
     let learner = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
     member(&hosts[1], 0).change_membership_within(learner, None, PATIENCE).await.unwrap();
     member(&hosts[1], 1).add_member(PeerAddress::new(NodeId(4), ""), PATIENCE).await.unwrap();
 
-    let plan = Decommission::new(NodeId(1), 3).replacements([1, 2, 4, 9].map(NodeId));
+    let plan = Decommission::new(NodeId(1)).shrink_to(3).replacements([1, 2, 4, 9].map(NodeId));
     hosts[0].decommission(&plan, PATIENCE).await.unwrap();
     for group in 0..GROUPS {
         assert_members(&hosts[1], group, &[2, 3, 4]).await;
@@ -135,7 +135,7 @@ async fn host_that_is_down_is_decommissioned_by_the_others_at_once() {
     join_all((0..GROUPS).map(|group| read(&hosts[0], group))).await;
     let spare = spare_host(&hub, &hosts).await;
     hosts[0].shutdown().await;
-    let plan = Decommission::new(NodeId(1), 3).replacements([NodeId(4)]);
+    let plan = Decommission::new(NodeId(1)).replacements([NodeId(4)]);
     let outcomes = join_all(hosts[1..].iter().map(|it| it.decommission(&plan, PATIENCE))).await;
     assert_eq!(outcomes, [Ok(()), Ok(())]);
     join_all((0..GROUPS).map(|group| assert_members(&hosts[1], group, &[2, 3, 4]))).await;
@@ -148,15 +148,47 @@ async fn decommission_shrinks_a_group_only_to_the_stated_size() {
     let hosts = three_hosts(&Hub::new(), |it| it).await;
     create(&hosts, 0..1).await;
     read(&hosts[0], 0).await;
-    for (size, reason) in
-        [(3, "name a replacement"), (1, "it has 3 voters"), (5, "it has 3 voters")]
-    {
-        let plan = Decommission::new(NodeId(1), size).replacements([NodeId(4)]);
+    for size in [None, Some(3), Some(5)] {
+        let plan = Decommission::new(NodeId(1)).shrink_to(size).replacements([NodeId(4)]);
         let left = hosts[0].decommission(&plan, PATIENCE).await.unwrap_err().to_string();
-        assert!(left.contains(reason), "{left}");
+        assert!(left.contains("name a replacement"), "{left}");
         assert_members(&hosts[1], 0, &[1, 2, 3]).await;
     }
-    hosts[0].decommission(&Decommission::new(NodeId(1), 2), PATIENCE).await.unwrap();
+    hosts[0].decommission(&Decommission::new(NodeId(1)).shrink_to(2), PATIENCE).await.unwrap();
+    assert_members(&hosts[1], 0, &[2, 3]).await;
+}
+
+#[tokio::test]
+async fn decommission_keeps_the_size_of_each_group() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |it| it).await;
+    for size in 1..=3 {
+        create(&hosts[..size], size as u64..size as u64 + 1).await;
+        write(&hosts[0], size as u64, "a").await;
+    }
+    let spare = spare_host(&hub, &hosts).await;
+    let plan = Decommission::new(NodeId(1)).replacements([NodeId(4)]);
+    hosts[0].decommission(&plan, PATIENCE).await.unwrap();
+    for (group, expected) in (1..).zip([&[4][..], &[2, 4], &[2, 3, 4]]) {
+        assert_members(&spare, group, expected).await;
+    }
+    spare.shutdown().await;
+}
+
+#[tokio::test]
+async fn decommission_keeps_the_old_voter_until_its_replacement_has_caught_up() {
+    let (hosts, gate) = (three_hosts(&Hub::new(), |it| it).await, Gate::default());
+    create(&hosts[..2], 0..1).await;
+    write(&hosts[0], 0, "a").await;
+    gate.set_closed(true);
+    hosts[2].create(GroupId(0), Start::join(), Text::behind(&gate)).await.unwrap();
+    let learner = MembershipChange::AddLearner { node: NodeId(3), info: MemberInfo::default() };
+    member(&hosts[1], 0).change_membership_within(learner, None, PATIENCE).await.unwrap();
+    let plan = Decommission::new(NodeId(1)).replacements([NodeId(3)]);
+    let early = hosts[1].decommission(&plan, Duration::from_secs(1)).await;
+    gate.set_closed(false);
+    assert!(early.is_err());
+    hosts[1].decommission(&plan, PATIENCE).await.unwrap();
     assert_members(&hosts[1], 0, &[2, 3]).await;
 }
 

@@ -94,7 +94,7 @@ async fn leader_does_not_use_up_the_reserves_of_its_quorum() {
     cluster.set_free(1, LOW).await;
     assert_eq!(cluster.propose(1, "b").await.unwrap(), "ab");
     cluster.set_free(2, LOW).await;
-    // Followers report their health when they get an append.
+    // The leader learns of it with the next beacon.
     let refused = async { while !lacks_space(&cluster.propose(0, "").await) {} };
     tokio::time::timeout(PATIENCE, refused).await.unwrap();
     assert_eq!(cluster.propose(0, "-").await.unwrap(), "ab-");

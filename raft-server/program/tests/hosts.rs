@@ -203,12 +203,12 @@ async fn operator_drains_resumes_and_decommissions_a_host() {
     site.outcome(ADMIN, "resume 2").await.unwrap();
     assert!(!site.host(2).status().is_draining);
     for (line, reason) in
-        [("decommission 2 --voters 3", "name a replacement"), ("drain 7", "not a listed host")]
+        [("decommission 2", "name a replacement"), ("drain 7", "not a listed host")]
     {
         let failure = site.outcome(ADMIN, line).await.unwrap_err();
         assert!(failure.contains(reason), "{failure}");
     }
-    site.outcome(ADMIN, "decommission 2 --voters 2").await.unwrap();
+    site.outcome(ADMIN, "decommission 2 --shrink-to 2").await.unwrap();
     assert!((0..4).all(|it| !site.sum(1, it).node().committed_membership().contains(NodeId(2))));
 }
 
@@ -216,9 +216,9 @@ async fn operator_drains_resumes_and_decommissions_a_host() {
 async fn silent_host_is_decommissioned_only_on_request() {
     let mut site = Site::new(2).await;
     site.ports.pop();
-    let refused = async || site.run(ADMIN, "decommission 2 --voters 1").await.unwrap_err();
+    let refused = async || site.run(ADMIN, "decommission 2").await.unwrap_err();
     until(refused, |failure| failure.contains("pass --down")).await;
-    site.outcome(ADMIN, "decommission 2 --voters 1 --down").await.unwrap();
+    site.outcome(ADMIN, "decommission 2 --down").await.unwrap();
 }
 
 #[tokio::test]
@@ -229,8 +229,7 @@ async fn client_without_the_right_to_administer_only_observes() {
         site.outcome(GUEST, line).await.unwrap();
     }
     let backup = format!("backup --group 0 --directory {}", site.directory.path().display());
-    for line in ["resume 1", "drain 1", "decommission 1 --voters 1", "transfer --group 0", &backup]
-    {
+    for line in ["resume 1", "drain 1", "decommission 1", "transfer --group 0", &backup] {
         let failure = site.outcome(GUEST, line).await.unwrap_err();
         assert!(failure.contains("lacks the right `administer`"), "{line}: {failure}");
     }

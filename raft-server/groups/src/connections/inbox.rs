@@ -155,6 +155,7 @@ impl HostInbox {
             Note::Watch(note) => {
                 if matches!(note, WatchNote::Beacon(_)) {
                     watcher.liveness.on_beacon(from);
+                    watcher.peer_space.on_beacon(from);
                 }
                 watcher.with(|watch| watch.on_note(from, note));
             }
@@ -189,6 +190,17 @@ impl HostInbox {
             }
             Note::Shards(note) => {
                 self.unknown.shard_port().iter().for_each(|it| it.on_note(from, &note))
+            }
+            Note::Space(level) => watcher.peer_space.on_stated(from, level),
+            Note::Probe(group) => {
+                if let Some(applied) = self.unknown.applied_by_ordinary(group) {
+                    // The sender asks again.
+                    let _ = watcher.wires.send_note(from, &Note::Runs(group, applied));
+                }
+            }
+            Note::Runs(group, applied) => {
+                lock(&watcher.probed).entry((group, from)).and_modify(|it| *it = applied);
+                self.unknown.shard_port().inspect(|it| it.on_ordinary_group(group));
             }
             Note::Refused(group, refusal) => {
                 of_member(group).iter().for_each(|slot| on_refused(slot, from, refusal));

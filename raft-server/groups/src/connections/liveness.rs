@@ -8,7 +8,7 @@ use raft_core::NodeId;
 use crate::unpoisoned::lock;
 
 /// A host states its support before each beacon. The two notes can be in different host messages, which may be lost.
-const UNSTATED_BEACONS_MAX: u8 = 3;
+pub(super) const UNSTATED_BEACONS_MAX: u8 = 3;
 
 /// Whether this host and its peers keep the liveness of groups.
 #[derive(Debug)]

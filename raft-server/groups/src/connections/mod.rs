@@ -5,6 +5,7 @@ mod inbox;
 mod link;
 mod liveness;
 mod notes;
+mod peer_space;
 mod peers;
 mod shard_port;
 mod transfers;

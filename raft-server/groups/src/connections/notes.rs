@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerRefusal};
-use raft_core::{GroupId, Incarnation, NodeId};
+use raft_core::{GroupId, Incarnation, LogIndex, NodeId};
+use raft_server_node::hosted::SpaceLevel;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -42,6 +43,12 @@ pub(crate) enum Note {
     Marker(u64),
     /// An encoded note between the shards of two hosts.
     Shards(Vec<u8>),
+    /// The space on the disk of the sender's log. It precedes each beacon.
+    Space(SpaceLevel),
+    /// Asks whether the receiver runs this group as an ordinary group.
+    Probe(GroupId),
+    /// The sender runs this group, which is not a shard, and has applied this entry.
+    Runs(GroupId, LogIndex),
 }
 
 /// The host messages that wait for the transport, by peer.
@@ -93,14 +100,14 @@ pub(super) fn decode(payload: &[u8]) -> impl Iterator<Item = Note> {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{LogIndex, Prng, Term};
+    use raft_core::{Prng, Term};
 
     use super::*;
     use crate::watch::{Beacon, SleepPoint};
 
     const PEER: NodeId = NodeId(2);
 
-    fn samples() -> [(Note, &'static [u8]); 8] {
+    fn samples() -> [(Note, &'static [u8]); 11] {
         let (group, point) = (GroupId(7), SleepPoint { term: Term(2), last: LogIndex(9) });
         let beacon =
             Beacon { hears_you: true, connected: vec![PEER], leading: 5, followed: vec![6] };
@@ -113,6 +120,9 @@ mod tests {
             (Note::Founded(group), &[2, 7]),
             (Note::FirstVote(3, vec![8]), &[3, 3, 1, 8]),
             (Note::Refused(group, PeerRefusal::OtherBootstrap), &[4, 7, 2]),
+            (Note::Space(SpaceLevel::Exhausted), &[10, 2]),
+            (Note::Probe(group), &[11, 7]),
+            (Note::Runs(group, LogIndex(9)), &[12, 7, 9]),
         ]
     }
 

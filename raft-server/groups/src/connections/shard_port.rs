@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_core::{GroupId, NodeId};
 use raft_server_node::hosted::SnapshotGate;
 
@@ -14,10 +15,25 @@ pub(crate) trait ShardPort: Any + Send + Sync {
     /// Whether it takes part in a split, a merge or a move.
     fn is_busy(&self, group: GroupId) -> bool;
 
+    /// The host to which it moves a member.
+    fn destination(&self, group: GroupId) -> Option<NodeId>;
+
+    /// The command that begins a move which keeps the number of voters. It has no effect once the shard has changed.
+    fn move_command(&self, group: GroupId, from: NodeId, to: NodeId) -> Option<Bytes>;
+
+    /// The command that aborts its move to this host.
+    fn abort_command(&self, group: GroupId, to: NodeId) -> Option<Bytes>;
+
     fn gate(self: Arc<Self>, group: GroupId) -> Arc<dyn SnapshotGate>;
 
     /// A peer has sent a message for a group that does not run here.
     fn on_unknown_group(&self, group: GroupId, from: NodeId);
+
+    /// A peer runs this group, and not as a shard.
+    fn on_ordinary_group(&self, group: GroupId);
+
+    /// Whether a group of this peer is known not to be a shard.
+    fn is_ordinary(&self, group: GroupId, peer: NodeId) -> bool;
 
     fn on_note(&self, from: NodeId, note: &[u8]);
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
 
-use raft_core::{Body, GroupId, Incarnation, Message, NodeId};
+use raft_core::{Body, GroupId, Incarnation, LogIndex, Message, NodeId};
 
 use raft_server_node::hosted::Occasion;
 use tokio::sync::OnceCell;
@@ -66,6 +66,16 @@ impl UnknownGroups {
 
     pub(crate) fn shard_port(&self) -> Option<Arc<dyn ShardPort>> {
         self.shards.get()?.upgrade()
+    }
+
+    /// The applied index of a group that runs here, unless it is a shard.
+    pub(super) fn applied_by_ordinary(&self, group: GroupId) -> Option<LogIndex> {
+        // A shard is in its table for longer than it runs, and may begin or end between these calls.
+        let is_shard = || self.shard_port().is_some_and(|it| it.has(group));
+        if is_shard() {
+            return None;
+        }
+        self.registry.handle(group).filter(|_| !is_shard()).map(|it| it.applied_index())
     }
 
     pub(crate) fn on_election_timeout(&self, absent: Vec<AbsentMember>) {
@@ -132,6 +142,10 @@ impl UnknownGroups {
 
     fn report(&self, unknown: UnknownGroup) {
         let (Some(callback), group) = (lock(&self.callback).clone(), unknown.group) else { return };
+        // A shard could not start beside a member that the embedder has joined under its id.
+        if self.shard_port().is_some_and(|it| !it.is_ordinary(group, unknown.from)) {
+            return;
+        }
         if let Err(panic) = catch_panic(|| callback(unknown)) {
             tracing::error!(target: TARGET, %group, panic, "the callback for unknown groups has panicked");
         }

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use raft_core::{GroupId, Membership, NodeId};
+use raft_core::{GroupId, LogIndex, Membership, NodeId};
 
 use super::liveness::Liveness;
 use super::notes::Note;
+use super::peer_space::PeerSpace;
 use super::transfers::Need;
 use super::unknown_groups::AbsentMember;
 use super::wires::Wires;
+use crate::log::Space;
 use crate::observation::{EventSender, HostEvent};
 use crate::slots::{Signal, Slots};
 use crate::unpoisoned::lock;
@@ -34,12 +36,21 @@ pub(crate) struct Watcher {
     /// Set when a peer is connected or lost.
     pub(crate) has_other_connections: AtomicBool,
     pub(crate) liveness: Liveness,
+    space: Arc<Space>,
+    pub(crate) peer_space: PeerSpace,
+    /// The applied indexes of other hosts' members. Only a decommission adds and removes keys.
+    pub(crate) probed: Mutex<BTreeMap<(GroupId, NodeId), LogIndex>>,
     /// The leaderships that this host supports for members that it does not run. Locked before the watch.
     absent: Mutex<BTreeMap<GroupId, AbsentMember>>,
 }
 
 impl Watcher {
-    pub(crate) fn new(watch: Watch, wires: Arc<Wires>, liveness: Liveness) -> Self {
+    pub(crate) fn new(
+        watch: Watch,
+        wires: Arc<Wires>,
+        liveness: Liveness,
+        space: Arc<Space>,
+    ) -> Self {
         let (slots, events, unled, has_other_connections, absent) = Default::default();
         Self {
             watch: Mutex::new(watch),
@@ -49,6 +60,9 @@ impl Watcher {
             unled,
             has_other_connections,
             liveness,
+            space,
+            peer_space: PeerSpace::default(),
+            probed: Mutex::default(),
             absent,
         }
     }
@@ -110,6 +124,9 @@ impl Watcher {
     fn act(&self, action: Action) {
         match action {
             Action::Send(to, note) => {
+                if matches!(note, WatchNote::Beacon(_)) {
+                    let _ = self.wires.send_note(to, &Note::Space(self.space.level()));
+                }
                 if self.liveness.is_enabled && matches!(note, WatchNote::Beacon(_)) {
                     let _ = self.wires.send_note(to, &Note::Liveness);
                 }
@@ -149,6 +166,7 @@ impl Watcher {
             }
             Action::Lost(peer) => {
                 self.liveness.on_lost(peer);
+                self.peer_space.on_lost(peer);
                 tracing::warn!(target: TARGET, %peer, "a host is lost");
                 self.has_other_connections.store(true, Ordering::Relaxed);
                 self.events.send(HostEvent::PeerLost(peer));

@@ -2,20 +2,24 @@
 //!
 //! Each step follows from the plan and the membership alone, and names the version of that membership. So a decommission
 //! stores nothing, continues after a crash at any step, and may run on several hosts at once.
+//!
+//! One change exchanges the old voter for the new voter. Between two changes, a group would look like a larger group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use raft_core::{
-    GroupId, MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, Participation,
-    PromoteWhen, ReadConsistency, Refusal,
+    GroupId, LogIndex, MemberInfo, Membership, MembershipChange, NodeId, Participation,
+    ReadConsistency,
 };
-use raft_server_node::{ChangeMembershipError, NodeHandle};
+use raft_server_node::NodeHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::unfinished::Unfinished;
+use crate::connections::{Note, ShardPort};
 use crate::host::GroupHost;
 use crate::unpoisoned::lock;
 use crate::watch::first_voter;
@@ -25,20 +29,43 @@ const MOVING_MAX: usize = 32;
 /// A group gives its place to the next group after so many election timeouts without a response from its leader.
 const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 
+const NOT_ENDED: &str = "its move has not ended yet";
+const NO_REPLACEMENT: &str = "name a replacement that is connected, does not drain, has space, and is not a voter of the group, or let the group shrink";
+const BUSY_SHARD: &str = "it is in a split or a merge: wait for that, or abort it";
+
 /// Which host leaves its groups, and which hosts replace it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Decommission {
     host: NodeId,
-    voters: usize,
+    voters_min: Option<usize>,
     replacements: BTreeSet<NodeId>,
 }
 
+/// The entry that a learner has to apply, and since when. It has caught up if that takes less than an election timeout.
+type Round = Option<(LogIndex, Instant)>;
+
+/// Why a group still has the host.
+enum Obstacle {
+    /// The group makes progress, or waits for a host that is connected.
+    Moving(String),
+    /// The group may have no quorum.
+    Waiting(String),
+    /// Only another plan helps.
+    Lasting(&'static str),
+}
+
 impl Decommission {
-    /// Each group in which `host` votes ends with so many `voters`. A group that would have one fewer gets a
-    /// [replacement](Self::replacements) first. A group of any other size is left unchanged, and reported.
+    /// Each group in which `host` votes keeps its number of voters, so it needs a [replacement](Self::replacements).
     #[must_use]
-    pub const fn new(host: NodeId, voters: usize) -> Self {
-        Self { host, voters, replacements: BTreeSet::new() }
+    pub const fn new(host: NodeId) -> Self {
+        Self { host, voters_min: None, replacements: BTreeSet::new() }
+    }
+
+    /// A group that keeps at least so many `voters` without the host gets no replacement.
+    #[must_use]
+    pub fn shrink_to(mut self, voters: impl Into<Option<usize>>) -> Self {
+        self.voters_min = voters.into();
+        self
     }
 
     /// The hosts that may get new members, in about equal shares. One that is a learner of a group is preferred.
@@ -48,31 +75,29 @@ impl Decommission {
         self
     }
 
-    /// The next change of a membership that has the host.
-    fn step(
+    /// The new voter of a membership that has the host; `None` if it needs none.
+    fn replacement(
         &self,
         group: GroupId,
         membership: &Membership,
         takes_members: impl Fn(NodeId) -> bool,
-    ) -> Result<MembershipChange, String> {
-        let (voters, wanted) = (membership.voters.len(), self.voters);
-        if !membership.voters.contains(&self.host) || voters - 1 == wanted {
-            return Ok(MembershipChange::Remove { node: self.host });
+    ) -> Result<Option<NodeId>, Obstacle> {
+        let voters = &membership.voters;
+        if !voters.contains(&self.host) || self.voters_min.is_some_and(|it| voters.len() > it) {
+            return Ok(None);
         }
-        if voters != wanted {
-            return Err(format!(
-                "it has {voters} voters, so repeat with that number in place of {wanted} once no larger group remains: \
-                 a group with one voter more gets no replacement"
-            ));
-        }
-        let candidates =
-            Membership::of_voters(self.replacements.difference(&membership.voters).copied());
-        if let Some(node) = first_voter(group, &candidates, |it| membership.contains(it)) {
-            return Ok(MembershipChange::Promote { node, when: PromoteWhen::Now });
-        }
-        let node = first_voter(group, &candidates, takes_members)
-            .ok_or("name a replacement that is connected, does not drain, has space, and is not a voter of the group")?;
-        Ok(MembershipChange::AddLearner { node, info: MemberInfo::default() })
+        let candidates = Membership::of_voters(self.replacements.difference(voters).copied());
+        let learner = first_voter(group, &candidates, |it| membership.contains(it));
+        let node = learner.or_else(|| first_voter(group, &candidates, takes_members));
+        node.map(Some).ok_or(Obstacle::Lasting(NO_REPLACEMENT))
+    }
+
+    /// Makes a learner a voter in place of the host.
+    fn exchange(&self, membership: &Membership, learner: NodeId) -> MembershipChange {
+        let (mut voters, mut learners) = (membership.voters.clone(), membership.learners.clone());
+        voters.remove(&self.host);
+        voters.extend(learners.take(&learner));
+        MembershipChange::Set { voters, learners, nodes: BTreeMap::new() }
     }
 }
 
@@ -82,11 +107,12 @@ impl GroupHost {
     /// that is down, call it on each other host. It destroys no data: see
     /// [`collect_removed`](crate::GroupHostBuilder::collect_removed).
     ///
-    /// A replacement votes before the old member is removed. Its host must [join](crate::Start::join) the group when it is
-    /// [told of it](Self::on_unknown_group).
+    /// A replacement catches up before the old member is removed. Its host must [join](crate::Start::join) an ordinary group
+    /// when it is [told of it](Self::on_unknown_group). A shard [moves](crate::shards::Shards::move_member) its member.
     ///
     /// # Errors
-    /// The groups that remain after `time_max`, or that cannot move. The work stops then, or when the future is dropped.
+    /// The groups that remain after `time_max`, or that cannot move. The work stops then, or when the future is dropped,
+    /// but shards finish the moves that they have begun.
     pub async fn decommission(
         &self,
         plan: &Decommission,
@@ -98,6 +124,7 @@ impl GroupHost {
         let reasons = Mutex::new(BTreeMap::new());
         let work = async {
             let _alone = self.parts().operating.decommission.lock().await;
+            lock(&self.parts().watcher.probed).clear();
             let leave = |group| {
                 let reasons = &reasons;
                 self.leave_group(group, plan, move |reason| {
@@ -112,9 +139,7 @@ impl GroupHost {
         };
         let _ = timeout(time_max, work).await;
         // This also finds the groups that were created meanwhile.
-        let reason = |group| {
-            lock(&reasons).remove(&group).unwrap_or_else(|| "its move has not ended yet".to_owned())
-        };
+        let reason = |group| lock(&reasons).remove(&group).unwrap_or_else(|| NOT_ENDED.to_owned());
         Unfinished::check(
             self.groups_with(plan.host).into_iter().map(|it| (it, reason(it))).collect(),
         )
@@ -123,87 +148,142 @@ impl GroupHost {
     /// The groups of this host that `host` is not known to have left.
     fn groups_with(&self, host: NodeId) -> Vec<GroupId> {
         let mut all = self.parts().registry.all();
-        all.retain(|(_, phase)| phase.handle().is_none_or(|member| !has_left(host, member)));
+        all.retain(|(_, phase)| phase.handle().is_none_or(|member| !self.has_left(host, member)));
         all.into_iter().map(|(group, _)| group).collect()
     }
 
-    /// A move would count the same new voter as this, and a split needs the members that have committed it.
-    async fn is_busy_shard(&self, member: &NodeHandle) -> bool {
-        let group = member.identity().group;
-        let Some(shards) = self.parts().unknown.shard_port().filter(|it| it.has(group)) else {
-            return false;
-        };
-        member.read_barrier(ReadConsistency::Linearizable).await.is_err() || shards.is_busy(group)
+    fn shards_with(&self, group: GroupId) -> Option<Arc<dyn ShardPort>> {
+        self.parts().unknown.shard_port().filter(|it| it.has(group))
     }
 
     async fn leave_group(&self, group: GroupId, plan: &Decommission, report: impl Fn(String)) {
-        let parts = self.parts();
-        let patience =
-            parts.settings.election_timeout_min.saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
-        let is_connected =
-            |host| host == parts.identity.node || parts.watcher.with(|it| it.is_connected(host));
-        // A host that drains states that it leads the most groups. It may have been decommissioned a moment ago.
-        let takes_members = |host| {
-            if host == parts.identity.node {
-                !parts.is_draining()
-            } else {
-                parts.watcher.with(|it| {
-                    it.peers()
-                        .any(|(peer, led)| peer == host && led.is_some_and(|it| it < u64::MAX))
-                })
-            }
-        };
-        let mut responded = Instant::now();
+        let settings = &self.parts().settings;
+        let patience = settings.election_timeout_min.saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
+        let (mut responded, mut round) = (Instant::now(), None);
         while responded.elapsed() < patience {
             let Some(member) = self.group(group) else {
                 return report(
                     "it is not running on this host, so recover or destroy it".to_owned(),
                 );
             };
-            let raft = member.status().await.raft;
-            if has_left(plan.host, &member) {
+            if self.has_left(plan.host, &member) {
                 return;
             }
-            if raft.membership.is_joint() || !raft.membership.contains(plan.host) {
-                report("its member here waits for a membership, or was never added".to_owned());
-            } else if self.is_busy_shard(&member).await {
-                report("it has no quorum, or is in a split, a merge or a move: wait for that, or abort it".to_owned());
-            } else {
-                let change = match plan.step(group, &raft.membership, takes_members) {
-                    Ok(change) => change,
-                    Err(reason) => return report(reason),
-                };
-                match member
-                    .change_membership_within(change, Some(raft.if_version()), patience)
-                    .await
-                {
-                    Ok(_) => responded = Instant::now(),
-                    Err(ChangeMembershipError::Refused(Refusal::Membership(
-                        MembershipRefusal::Lagging { node, .. },
-                    ))) => {
-                        report(format!("host {node} has not joined it, or has not caught up yet"));
-                        if is_connected(node) {
-                            responded = Instant::now();
-                        }
-                    }
-                    Err(error) => report(error.to_string()),
+            let stepped = self.take_step(&member, plan, &mut round, patience).await;
+            match stepped.err().unwrap_or_else(|| Obstacle::Moving(NOT_ENDED.to_owned())) {
+                Obstacle::Moving(reason) => {
+                    responded = Instant::now();
+                    report(reason);
                 }
+                Obstacle::Waiting(reason) => report(reason),
+                Obstacle::Lasting(reason) => return report(reason.to_owned()),
             }
-            sleep(parts.settings.heartbeat_interval / 2).await;
+            sleep(settings.heartbeat_interval / 2).await;
         }
+    }
+
+    async fn take_step(
+        &self,
+        member: &NodeHandle,
+        plan: &Decommission,
+        round: &mut Round,
+        time_max: Duration,
+    ) -> Result<(), Obstacle> {
+        let (group, raft) = (member.identity().group, member.status().await.raft);
+        let (membership, shards) = (&raft.membership, self.shards_with(group));
+        member.leadership().leader.ok_or_else(|| waiting("its member here knows no leader"))?;
+        if shards.is_some() {
+            // A split needs the members that have committed it.
+            member.read_barrier(ReadConsistency::Linearizable).await.map_err(waiting)?;
+        }
+        if let Some(shards) = shards.as_ref().filter(|it| it.is_busy(group)) {
+            let to = shards.destination(group).ok_or_else(|| waiting(BUSY_SHARD))?;
+            let abort = shards.abort_command(group, plan.host).ok_or_else(|| self.lagging(to))?;
+            return member.propose_within(abort, time_max).await.map(drop).map_err(waiting);
+        }
+        if membership.is_joint() || !membership.contains(plan.host) {
+            return Err(waiting("its member here waits for a membership, or was never added"));
+        }
+        let committed = raft.commit_index.max(raft.membership_version);
+        let change =
+            match (plan.replacement(group, membership, |it| self.takes_members(it))?, shards) {
+                (None, _) => MembershipChange::Remove { node: plan.host },
+                (Some(to), Some(shards)) => {
+                    let begin = shards
+                        .move_command(group, plan.host, to)
+                        .ok_or_else(|| waiting(NOT_ENDED))?;
+                    return member.propose_within(begin, time_max).await.map(drop).map_err(waiting);
+                }
+                (Some(node), None) if !membership.contains(node) => {
+                    MembershipChange::AddLearner { node, info: MemberInfo::default() }
+                }
+                (Some(node), None) if self.has_caught_up(member, node, committed, round) => {
+                    plan.exchange(membership, node)
+                }
+                (Some(node), None) => return Err(self.lagging(node)),
+            };
+        let changed = member.change_membership_within(change, Some(raft.if_version()), time_max);
+        changed.await.map(drop).map_err(waiting)
+    }
+
+    /// Asks the host of a learner, and judges its previous answer.
+    fn has_caught_up(
+        &self,
+        member: &NodeHandle,
+        learner: NodeId,
+        committed: LogIndex,
+        round: &mut Round,
+    ) -> bool {
+        let (parts, group) = (self.parts(), member.identity().group);
+        let applied = if learner == parts.identity.node {
+            Some(member.applied_index())
+        } else {
+            let _ = parts.watcher.wires.send_note(learner, &Note::Probe(group));
+            lock(&parts.watcher.probed).insert((group, learner), LogIndex::ZERO)
+        };
+        round.take_if(|(_, began)| began.elapsed() > parts.settings.election_timeout_min);
+        applied >= Some(round.get_or_insert_with(|| (committed, Instant::now())).0)
+    }
+
+    fn lagging(&self, host: NodeId) -> Obstacle {
+        let parts = self.parts();
+        if host == parts.identity.node || parts.watcher.with(|it| it.is_connected(host)) {
+            Obstacle::Moving(format!("host {host} has not joined it, or has not caught up yet"))
+        } else {
+            waiting(format!("it moves to host {host}: start that host, or decommission it"))
+        }
+    }
+
+    /// A host that drains or is low on space states that it leads the most groups. Release 0.1.2 answers no probe.
+    fn takes_members(&self, host: NodeId) -> bool {
+        let parts = self.parts();
+        if host == parts.identity.node {
+            return !parts.is_draining()
+                && !parts.scheduler.is_low_on_space.load(Ordering::Relaxed);
+        }
+        let led = parts.watcher.with(|it| it.peers().find(|&(peer, _)| peer == host)?.1);
+        led.is_some_and(|it| it < u64::MAX) && !parts.watcher.peer_space.is_unstated_by(host)
+    }
+
+    /// Whether this member has nothing more to do for the removal of a host.
+    fn has_left(&self, host: NodeId, member: &NodeHandle) -> bool {
+        let history = member.history_now();
+        if history.removal.is_some() {
+            return true;
+        }
+        let group = member.identity().group;
+        if self.shards_with(group).is_some_and(|it| it.destination(group) == Some(host)) {
+            return false;
+        }
+        let in_force = member.membership().borrow().clone();
+        let is_named =
+            in_force.membership.contains(host) || member.committed_membership().contains(host);
+        // A member that is still joining is in no membership of its log either.
+        let is_removed = history.id.is_none() && in_force.participation == Participation::Removed;
+        !is_named && (host != member.identity().node || is_removed)
     }
 }
 
-/// Whether this member has nothing more to do for the removal of a host.
-fn has_left(host: NodeId, member: &NodeHandle) -> bool {
-    let history = member.history_now();
-    if history.removal.is_some() {
-        return true;
-    }
-    let in_force = member.membership().borrow().clone();
-    let is_named =
-        in_force.membership.contains(host) || member.committed_membership().contains(host);
-    // A member that is still joining is in no membership of its log either.
-    let is_removed = history.id.is_none() && in_force.participation == Participation::Removed;
-    !is_named && (host != member.identity().node || is_removed)
+fn waiting(reason: impl ToString) -> Obstacle {
+    Obstacle::Waiting(reason.to_string())
 }

@@ -155,10 +155,14 @@ impl Schedule for GroupSchedule {
         self.scheduler.space.level()
     }
 
-    /// A move frees space, and a frozen shard accepts no deletion.
-    fn frees_space(&self, command: &[u8]) -> bool {
-        crate::shards::is_step(command)
-            || self.scheduler.space.frees_space.as_ref().is_some_and(|selects| selects(command))
+    fn space_level_of_quorum(&self, core: &Node) -> SpaceLevel {
+        self.scheduler.watcher.peer_space.of_quorum(self.slot.identity.node, core.membership())
+    }
+
+    fn may_use_reserve(&self, command: &[u8], level: SpaceLevel) -> bool {
+        let frees_space = self.scheduler.space.frees_space.as_ref();
+        crate::shards::is_urgent_step(command)
+            || level == SpaceLevel::Low && frees_space.is_some_and(|selects| selects(command))
     }
 }
 

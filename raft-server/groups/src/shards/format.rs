@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::engine::StoredShard;
 use super::keys::KeyRange;
 use super::shard::Shard;
-use super::steps::Step;
+use super::steps::{Operation, Step};
 
 /// Precedes every encoded value, together with the version.
 pub(super) const MAGIC: &[u8] = b"\xd5sh";
@@ -138,9 +138,10 @@ pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(value, [MAGIC, &[VERSION]].concat()).expect("postcard supports these types")
 }
 
-/// Whether a command is a step of a split, a merge or a move.
-pub(crate) fn is_step(command: &[u8]) -> bool {
-    matches!(decode(command), Ok((Request::Step(_), [])))
+/// Whether a command begins a move, or continues an operation. A move frees space, and needs a shard that is idle.
+pub(crate) fn is_urgent_step(command: &[u8]) -> bool {
+    let Ok((Request::Step(step), [])) = decode(command) else { return false };
+    !matches!(step, Step::Begin(_, Operation::Split { .. } | Operation::Merge { .. }))
 }
 
 /// A value and the bytes after it.

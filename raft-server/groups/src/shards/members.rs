@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use raft_core::ports::StorageFailure;
-use raft_core::{GroupId, LogId};
+use raft_core::{GroupId, LogId, LogIndex, Membership};
 use raft_server_node::NewCluster;
 use raft_server_node::hosted::child_start;
 
@@ -14,6 +14,7 @@ use super::error::ShardError;
 use super::format::{Fact, Header, Record, Stage, decode, read_part};
 use super::local::Local;
 use super::machine::{Machine, stored_index};
+use crate::error::GroupError;
 use crate::life;
 use crate::start::Start;
 use crate::unpoisoned::lock;
@@ -64,11 +65,13 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
     };
     let registry = &local.parts.registry;
     let is_destroyed = registry.identity_of(group).incarnation > record.incarnation;
-    let proves_removal = |fact: Fact| is_removed(local, &record, &fact);
-    if is_over
-        || is_destroyed
-        || heard.map(|it| *it).into_iter().chain(local.fact(group)).any(proves_removal)
-    {
+    let facts = heard.map(|it| *it).into_iter().chain(local.fact(group));
+    let absent_at = facts.filter(|it| lacks_member(local, &record, it)).map(|it| it.applied).max();
+    let is_removed = match absent_at {
+        Some(applied) => !may_be_added_after(local, group, applied).await,
+        None => false,
+    };
+    if is_over || is_destroyed || is_removed {
         if local.table().begin_leaving(group) {
             remove(local, group, !is_destroyed && registry.has(group)).await?;
         }
@@ -79,17 +82,29 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
 }
 
 /// Whether a committed description lacks this member, and is later than all that name it or expect it.
-fn is_removed(local: &Local, record: &Record, Fact { shard, applied }: &Fact) -> bool {
+fn lacks_member(local: &Local, record: &Record, Fact { shard, .. }: &Fact) -> bool {
     let node = local.node();
     let is_expected =
         shard.moving().is_some_and(|it| it.to == node) && record.created_at >= shard.since.index;
-    if shard.has(node) || is_expected || shard.version < record.shard.version {
-        return false;
-    }
-    local.parts.registry.handle(shard.group).is_some_and(|handle| {
+    !shard.has(node) && !is_expected && shard.version >= record.shard.version
+}
+
+/// Whether the log of this member may have a membership after this entry that names it again.
+async fn may_be_added_after(local: &Local, group: GroupId, index: LogIndex) -> bool {
+    let adds =
+        |version, membership: &Membership| version > index && membership.contains(local.node());
+    if let Some(handle) = local.parts.registry.handle(group) {
         let in_force = handle.membership().borrow().clone();
-        in_force.version <= *applied || !in_force.membership.contains(node)
-    })
+        return adds(in_force.version, &in_force.membership);
+    }
+    match local.parts.log.recovered(group).await {
+        Ok(Some(stopped)) => {
+            stopped.memberships.last().is_none_or(|(version, it)| adds(*version, it))
+        }
+        // It never runs again.
+        Err(GroupError::Damaged(_)) => false,
+        Ok(None) | Err(_) => true,
+    }
 }
 
 async fn create(local: &Arc<Local>, record: Record) -> Result<(), ShardError> {

@@ -9,6 +9,7 @@ use raft_core::ports::{
     StorageFailure,
 };
 use raft_core::{GroupId, LogId, LogIndex, Membership, Term};
+use raft_server_node::SnapshotOptions;
 use raft_server_node::typed::{InMemory, TypedMachine};
 use raft_storage::SnapshotStores;
 use serde::de::DeserializeOwned;
@@ -22,6 +23,9 @@ use crate::host::GroupHost;
 use crate::parts::Parts;
 use crate::registry::CHECKPOINTS;
 use crate::unpoisoned::lock;
+
+/// A write up to this size needs no more space than a batch of the log, so it is never refused.
+const UNCHECKED_BYTES_MAX: usize = 64 << 10;
 
 /// The data of one shard in a [`MemoryEngine`]. The default has no data. Requests and results are
 /// [encoded](raft_server_node::typed::encode). [`TypedMachine::apply_membership`] is not called.
@@ -37,7 +41,7 @@ pub trait MemoryShard: TypedMachine + Default + Serialize + DeserializeOwned {
 /// Keeps each shard in memory, with a checkpoint in the host's snapshot stores.
 ///
 /// Each step of an operation and each membership writes the whole shard, which applies no command meanwhile. So it suits
-/// small shards.
+/// small shards. A shard stops if its checkpoint would leave less than a quarter of the disk's reserve.
 #[derive(Debug)]
 pub struct MemoryEngine<M> {
     checkpoints: Checkpoints,
@@ -138,6 +142,7 @@ impl<M: MemoryShard> ShardMachine for MemoryMachine<M> {
         let other =
             other.map(|(group, it)| Checkpoint::of(it, &mut InMemory(state)).map(|it| (group, it)));
         let written = (Checkpoint::of(own, &mut self.state)?, other.transpose()?);
+        self.checkpoints.check_space(self.group, &written)?;
         self.checkpoints.write(self.group, &written)?;
         self.checkpoints.complete(self.group, written)
     }
@@ -180,6 +185,21 @@ impl Checkpoints {
         let reader =
             store.latest().map(|it| store.open(it.last)).transpose().map_err(StorageFailure::of)?;
         reader.flatten().map(|mut it| Ok(decode(&it.read_to_end(usize::MAX)?)?.0)).transpose()
+    }
+
+    /// A refusal stops one shard, and a full disk would stop the host. Two checkpoints in one write are written twice.
+    fn check_space(&self, group: GroupId, (own, other): &Written) -> Result<(), StorageFailure> {
+        let own_bytes = own.state.len();
+        let bytes = other.as_ref().map_or(own_bytes, |(_, it)| 2 * (own_bytes + it.state.len()));
+        let Some(parts) = self.0.upgrade().filter(|_| bytes > UNCHECKED_BYTES_MAX) else {
+            return Ok(());
+        };
+        let options = (parts.snapshot_options)(SnapshotOptions::shared(self.store(group)?));
+        options.check_reserved_space(bytes as u64).map_err(|error| {
+            StorageFailure::of(format!(
+                "no checkpoint of shard {group} is written ({error}): free space and recover it, or move it away"
+            ))
+        })
     }
 
     /// Moves the checkpoint of the other shard to its own store. Neither shard writes before that has ended.

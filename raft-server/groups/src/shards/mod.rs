@@ -41,7 +41,7 @@ mod task;
 
 pub use engine::{ShardEngine, ShardMachine, StoredShard, Transition};
 pub use error::ShardError;
-pub(crate) use format::is_step;
+pub(crate) use format::is_urgent_step;
 pub use handle::Shards;
 pub use keys::{BOUNDARY_BYTES_MAX, KeyRange};
 pub use memory::{MemoryEngine, MemoryShard};

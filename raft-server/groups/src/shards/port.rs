@@ -2,18 +2,22 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_core::{GroupId, Membership, NodeId};
 use raft_server_node::hosted::SnapshotGate;
 
-use super::format::{Fact, Record, ShardNote, Stage, decode};
+use super::format::{Fact, Record, Request, ShardNote, Stage, decode, encode};
 use super::gate::Gate;
 use super::keys::KeyRange;
 use super::local::Local;
+use super::steps::{Operation, Step};
 use super::table::keep_later;
-use crate::connections::ShardPort;
+use crate::connections::{Note, ShardPort};
 
 /// The unknown groups that a host asks about in one heartbeat interval.
 const QUESTIONS_MAX: usize = 1_024;
+/// A host that knows so many ordinary groups of other hosts forgets them, and asks again.
+const ORDINARY_MAX: usize = 1 << 17;
 
 impl ShardPort for Local {
     fn has(&self, group: GroupId) -> bool {
@@ -24,11 +28,31 @@ impl ShardPort for Local {
         self.table().shard(group).is_some_and(|shard| shard.activity().is_some())
     }
 
+    fn destination(&self, group: GroupId) -> Option<NodeId> {
+        Some(self.table().shard(group)?.moving()?.to)
+    }
+
+    fn move_command(&self, group: GroupId, from: NodeId, to: NodeId) -> Option<Bytes> {
+        let version =
+            self.table().shard(group).filter(|it| it.is_voter(from) && !it.is_voter(to))?.version;
+        Some(encode(&Request::Step(Step::Begin(version, Operation::Move { from, to }))).into())
+    }
+
+    fn abort_command(&self, group: GroupId, to: NodeId) -> Option<Bytes> {
+        let table = self.table();
+        let shard = table.shard(group)?;
+        shard.moving().filter(|it| it.to == to && !it.is_aborted)?;
+        Some(encode(&Request::Step(Step::Abort(shard.since.index))).into())
+    }
+
     fn gate(self: Arc<Self>, group: GroupId) -> Arc<dyn SnapshotGate> {
         Arc::new(Gate { local: self, group })
     }
 
     fn on_unknown_group(&self, group: GroupId, from: NodeId) {
+        if self.is_ordinary(group, from) {
+            return;
+        }
         let mut table = self.table();
         let asks = self.is_vacant(&table, group)
             && table.asked.len() < QUESTIONS_MAX
@@ -36,7 +60,21 @@ impl ShardPort for Local {
         drop(table);
         if asks {
             self.send(from, &ShardNote::Ask(group, None));
+            let _ = self.parts.watcher.wires.send_note(from, &Note::Probe(group));
         }
+    }
+
+    fn on_ordinary_group(&self, group: GroupId) {
+        let ordinary = &mut self.table().ordinary;
+        if ordinary.len() >= ORDINARY_MAX {
+            ordinary.clear();
+        }
+        ordinary.insert(group);
+    }
+
+    /// A host of release 0.1.2 has no shards, and answers no probe.
+    fn is_ordinary(&self, group: GroupId, peer: NodeId) -> bool {
+        self.parts.watcher.peer_space.is_unstated_by(peer) || self.table().ordinary.contains(&group)
     }
 
     fn on_note(&self, from: NodeId, note: &[u8]) {

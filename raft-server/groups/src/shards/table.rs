@@ -26,6 +26,8 @@ pub(super) struct Table {
     pub(super) unborn: BTreeMap<GroupId, GroupId>,
     /// The groups without a member here that this host has lately asked about.
     pub(super) asked: BTreeSet<GroupId>,
+    /// Groups of other hosts that are not shards.
+    pub(super) ordinary: BTreeSet<GroupId>,
     /// The members that may have a duty, each once.
     due: VecDeque<GroupId>,
     pub(super) has_due: Arc<Notify>,

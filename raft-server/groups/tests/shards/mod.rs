@@ -2,14 +2,15 @@
 
 mod world;
 
-use raft_core::{Body, GroupId, NodeId, Payload};
-use raft_server_groups::GroupError;
+use raft_core::{Body, GroupId, MemberInfo, MembershipChange, NodeId, Payload};
 use raft_server_groups::shards::{
     Activity, BOUNDARY_BYTES_MAX, KeyRange, MemoryEngine, ShardError, Shards,
 };
+use raft_server_groups::{Decommission, GroupError, Start};
 
-use self::world::{LEFT, RIGHT, Words, World};
+use self::world::{LEFT, RESERVE_BYTES, RIGHT, Words, World};
 use crate::cluster::{PATIENCE, until, voters};
+use crate::machine::Text;
 
 async fn until_activity(world: &World, key: &[u8], activity: Option<Activity>) {
     until("the activity changes", || {
@@ -156,7 +157,7 @@ async fn decommission_waits_for_a_move_and_keeps_three_voters() {
     let world = World::new().await;
     world.drop_messages(|message| message.to == NodeId(4));
     let (shards, from, to) = (world.at(1), NodeId(3), NodeId(4));
-    let plan = raft_server_groups::Decommission::new(NodeId(2), 3).replacements([from, to]);
+    let plan = Decommission::new(NodeId(2)).replacements([from, to]);
     let (moved, decommissioned) =
         tokio::join!(shards.move_member(LEFT, from, to, PATIENCE), async {
             until("the move has a learner", || {
@@ -169,4 +170,55 @@ async fn decommission_waits_for_a_move_and_keeps_three_voters() {
     moved.unwrap();
     decommissioned.unwrap().unwrap();
     assert_eq!(world.member(1, LEFT).committed_membership().voters, voters([1, 3, 4]).voters);
+}
+
+#[tokio::test]
+async fn decommission_aborts_a_move_to_the_host() {
+    let world = World::new().await;
+    world.host(4).shutdown().await;
+    let (shards, from, to) = (world.at(1), NodeId(3), NodeId(4));
+    let (moved, ()) = tokio::join!(shards.move_member(LEFT, from, to, PATIENCE), async {
+        until_activity(&world, b"a", Some(Activity::Moving(from, to))).await;
+        world.host(1).decommission(&Decommission::new(to), PATIENCE).await.unwrap();
+    });
+    assert!(matches!(moved, Err(ShardError::Aborted(LEFT))), "{moved:?}");
+}
+
+#[tokio::test]
+async fn shard_moves_away_from_hosts_that_all_lack_space() {
+    let world = World::new().await;
+    for node in 1..=3 {
+        world.expect(node, LEFT, b"z").await;
+        world.run_short(node, RESERVE_BYTES / 3).await;
+    }
+    world.at(1).move_member(LEFT, NodeId(3), NodeId(4), PATIENCE).await.unwrap();
+    world.expect(4, LEFT, b"z").await;
+}
+
+#[tokio::test]
+async fn member_whose_checkpoint_does_not_fit_stops_and_is_removed_after_its_move() {
+    let world = World::new().await;
+    world.member(1, LEFT).transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    let word = vec![b'b'; 100 << 10];
+    world.put(1, LEFT, &word).await.unwrap();
+    world.expect(3, LEFT, &word).await;
+    world.run_short(3, RESERVE_BYTES / 4).await;
+    world.member(3, LEFT).compact().await.unwrap_err();
+    world.at(1).move_member(LEFT, NodeId(3), NodeId(4), PATIENCE).await.unwrap();
+    until("it is removed", || world.host(3).is_destroyed(LEFT)).await;
+}
+
+#[tokio::test]
+async fn only_ordinary_groups_are_reported_as_unknown() {
+    let (world, ordinary) = (World::new().await, GroupId(9));
+    let (reports, reported) = std::sync::mpsc::channel();
+    world.host(4).on_unknown_group(move |it| reports.send(it.group).unwrap_or_default());
+    world.host(1).create(ordinary, Start::empty(voters([1])), Text::default()).await.unwrap();
+    for group in [LEFT, ordinary] {
+        let change = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+        world.member(1, group).change_membership_within(change, None, PATIENCE).await.unwrap();
+        world.expect(4, LEFT, b"z").await;
+    }
+    until("it is reported", || reported.try_recv().map(|it| assert_eq!(it, ordinary)).is_ok())
+        .await;
 }

@@ -68,18 +68,6 @@ impl HealthWatch {
         keeping_up.map(health).min()
     }
 
-    /// At a leader: whether every majority of the voters includes a follower that is low on disk space.
-    pub(super) fn quorum_lacks_space(&self, core: &Node, now: Timestamp) -> bool {
-        let is_low = |voter: &&NodeId| {
-            matches!(
-                self.heard_from(**voter, core, now),
-                Some(HealthMessage::Own(Health::LowOnSpace))
-            )
-        };
-        let voters = &core.membership().voters;
-        !self.heard.is_empty() && voters.iter().filter(is_low).count() * 2 >= voters.len()
-    }
-
     /// At a follower: whether it leaves the leadership to a healthier voter, which may be the leader.
     pub(super) fn declines(&self, leader: NodeId, core: &Node, now: Timestamp) -> bool {
         let best = match self.heard_from(leader, core, now) {

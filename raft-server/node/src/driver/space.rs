@@ -14,7 +14,10 @@ impl Driver {
         let Some(schedule) = &self.schedule else { return true };
         if let Body::AppendEntries(append) = message.body()
             && schedule.space_level() == SpaceLevel::Exhausted
-            && append.entries().iter().any(|entry| matches!(entry.payload, Payload::Command(_)))
+            && append.entries().iter().any(|entry| {
+                let Payload::Command(command) = &entry.payload else { return false };
+                !schedule.may_use_reserve(command, SpaceLevel::Exhausted)
+            })
         {
             self.counters.inbox_dropped.add(1);
             return false;
@@ -48,18 +51,13 @@ impl Driver {
         let Some(schedule) = &self.schedule else { return SpaceLevel::Ample };
         match (schedule.space_level(), self.core.role() == RoleKind::Leader) {
             (SpaceLevel::Low, false) => SpaceLevel::Ample,
-            (SpaceLevel::Ample, true) if self.health.quorum_lacks_space(&self.core, self.now) => {
-                SpaceLevel::Low
-            }
-            (level, _) => level,
+            (level, true) => level.max(schedule.space_level_of_quorum(&self.core)),
+            (level, false) => level,
         }
     }
 
     fn has_space_for(&self, command: &[u8], level: SpaceLevel) -> bool {
-        match level {
-            SpaceLevel::Ample => true,
-            SpaceLevel::Low => self.schedule.as_ref().is_some_and(|it| it.frees_space(command)),
-            SpaceLevel::Exhausted => false,
-        }
+        level == SpaceLevel::Ample
+            || self.schedule.as_ref().is_some_and(|it| it.may_use_reserve(command, level))
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use raft_core::{Input, Node, NodeId, Timestamp};
+use serde::{Deserialize, Serialize};
 
 use crate::history::Removal;
 use crate::mailbox::Mailbox;
@@ -46,8 +47,13 @@ pub trait Schedule: Send {
         SpaceLevel::Ample
     }
 
-    /// Whether a leader accepts this command at [`SpaceLevel::Low`].
-    fn frees_space(&self, _command: &[u8]) -> bool {
+    /// At a leader: the best level that the followers of some quorum have.
+    fn space_level_of_quorum(&self, _core: &Node) -> SpaceLevel {
+        SpaceLevel::Ample
+    }
+
+    /// Whether this command may be appended at a level other than [`SpaceLevel::Ample`].
+    fn may_use_reserve(&self, _command: &[u8], _level: SpaceLevel) -> bool {
         false
     }
 
@@ -61,14 +67,14 @@ pub trait Schedule: Send {
     }
 }
 
-/// How much space is left on the disk of a host's log.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// How much space is left on the disk of a host's log, from best to worst. Hosts exchange the positions of the variants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum SpaceLevel {
     /// The reserve is free.
     Ample,
     /// Leaders accept only commands that free space.
     Low,
-    /// No member appends a command.
+    /// No member appends a command of the embedder.
     Exhausted,
 }
 

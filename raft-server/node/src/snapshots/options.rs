@@ -119,6 +119,16 @@ impl SnapshotOptions {
         self.disk.as_ref().map_or(Ok(()), |disk| disk.check(bytes, disk.reserve_bytes))
     }
 
+    /// For a host of many groups: checks that this many bytes can be written, and that a quarter of the reserve stays
+    /// free for the log. It may block.
+    ///
+    /// # Errors
+    /// When less is free.
+    #[doc(hidden)]
+    pub fn check_reserved_space(&self, bytes: u64) -> Result<(), TooLittleSpace> {
+        self.disk.as_ref().map_or(Ok(()), |disk| disk.check(bytes, disk.reserve_bytes / 4))
+    }
+
     /// Checks that this many bytes can be written for a state machine that cannot continue without
     /// them.
     pub(super) fn check_urgent_space(&self, bytes: u64) -> Result<(), TooLittleSpace> {

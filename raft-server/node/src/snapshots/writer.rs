@@ -6,7 +6,7 @@ use raft_core::ports::{SnapshotError, StorageFailure};
 use raft_core::{LogId, LogIndex, Membership};
 
 use super::host::Snapshots;
-use crate::capture::{Captured, Unwanted};
+use crate::capture::{CapturePurpose, Captured, Unwanted};
 use crate::mailbox::SnapshotReport;
 use crate::snapshot_error::TooLittleSpace;
 
@@ -86,7 +86,10 @@ impl Snapshots {
         membership: (LogIndex, Membership),
         stops: impl Fn() -> bool,
     ) -> Result<u64, WriteError> {
-        let Captured { last, mut source, purpose: _ } = captured;
+        let Captured { last, mut source, purpose } = captured;
+        // A host that is low on space frees it by moving groups away, and their new members need snapshots.
+        let uses_reserve =
+            self.options.permits.is_some() && matches!(purpose, CapturePurpose::ForFollowers(_));
         let mut writer = self.store().create(last, membership)?;
         let mut buffer = vec![0; READ_BYTES];
         let mut checked = None;
@@ -94,13 +97,20 @@ impl Snapshots {
             if stops() {
                 return Err(WriteError::Stopped);
             }
-            if checked.is_none_or(|checked| writer.offset() - checked >= CHECKED_BYTES) {
+            if !uses_reserve
+                && checked.is_none_or(|checked| writer.offset() - checked >= CHECKED_BYTES)
+            {
                 self.options.check_space(CHECKED_BYTES)?;
                 checked = Some(writer.offset());
             }
             let length = source.read(&mut buffer)?;
             if length == 0 {
                 return Ok(writer.finish()?.size_bytes);
+            }
+            if uses_reserve {
+                // The sample of the free space may be older than the last writes.
+                self.options
+                    .check_reserved_space((writer.offset() + length as u64).min(CHECKED_BYTES))?;
             }
             if writer.offset() == 0
                 && let Some(directory) = source.files_directory()
@@ -148,7 +158,6 @@ mod tests {
 
     use super::super::options::SnapshotOptions;
     use super::*;
-    use crate::capture::CapturePurpose;
     use crate::mailbox::{Mailbox, QueueLimits};
 
     #[test]

@@ -135,8 +135,10 @@ impl WatchedHost {
                 self.host.resume();
                 Ok(())
             }
-            HostCall::Decommission { host, voters, replacements, milliseconds } => {
-                let plan = Decommission::new(host, voters as usize).replacements(replacements);
+            HostCall::Decommission { host, shrink_to, replacements, milliseconds } => {
+                let plan = Decommission::new(host)
+                    .shrink_to(shrink_to.map(|it| it as usize))
+                    .replacements(replacements);
                 self.host.decommission(&plan, Duration::from_millis(milliseconds)).await
             }
             _ => return Reply::Invalid("this host does not serve the call: upgrade it".to_owned()),

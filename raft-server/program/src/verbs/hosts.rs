@@ -78,9 +78,9 @@ pub(crate) struct WaitingArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct DecommissionArgs {
-    /// The voters that each of its groups has afterwards
+    /// Give no replacement to groups that keep at least N voters
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
-    voters: u32,
+    shrink_to: Option<u32>,
     /// The hosts that may get its members, separated by commas
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     to: Vec<u64>,
@@ -169,11 +169,11 @@ async fn change(
 
 /// Asks every host: the one that leaves may be down, or may have lost some of its members.
 async fn decommission(args: DecommissionArgs) -> Result<Ended, VerbError> {
-    let DecommissionArgs { voters, to, down, waiting: WaitingArgs { wait, host } } = args;
+    let DecommissionArgs { shrink_to, to, down, waiting: WaitingArgs { wait, host } } = args;
     let hosts = Hosts::find(&host.cluster, to.iter().copied().chain([host.node])).await?;
     let call = HostCall::Decommission {
         host: NodeId(host.node),
-        voters,
+        shrink_to,
         replacements: to.into_iter().map(NodeId).collect(),
         milliseconds: milliseconds(wait),
     };

@@ -25,8 +25,8 @@ pub enum HostCall {
     Decommission {
         /// The host that leaves.
         host: NodeId,
-        /// The voters that each of its groups has afterwards.
-        voters: u32,
+        /// A group that keeps at least so many voters gets no replacement.
+        shrink_to: Option<u32>,
         /// The hosts that may get new members.
         replacements: Vec<NodeId>,
         /// The time limit.
