@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{Budget, GroupId, MembershipChange, Priority, ReadConsistency, Refusal, Term};
-use raft_server_groups::Start;
+use raft_server_groups::{Finding, Start};
 use raft_server_node::ProposeError;
 use raft_testkit::Counter;
 use tokio::task::JoinSet;
@@ -85,6 +85,8 @@ async fn host_that_returns_empty_keeps_no_group_awake_and_learns_of_each() {
     let joined = hosts.all[2].create(GroupId(0), Start::join(), Counter::default()).await.unwrap();
     sleep(LONG).await;
     assert_eq!(hosts.all[0].status().asleep, 10);
+    let advice = Finding::NotAdmitted(1, GroupId(0), joined.identity().incarnation);
+    assert!(hosts.all[2].explain().findings.contains(&advice));
     assert!(
         joined.status().await.counters.messages_received > 0,
         "its leader has not contacted it"

@@ -169,8 +169,14 @@ impl Parts {
         findings.extend(status.is_draining.then_some(Finding::Draining(status.leading)));
         let ready = self.machine.ready_drivers();
         findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
-        let unknown = self.unknown.with_leaders();
+        let unknown = self.unknown.to_join(status.is_draining);
         findings.extend((unknown > 0).then_some(Finding::UnknownGroups(unknown)));
+        let unadmitted = self.watcher.unadmitted();
+        findings.extend(
+            unadmitted
+                .first()
+                .map(|it| Finding::NotAdmitted(unadmitted.len(), it.group, it.incarnation)),
+        );
         let space = &self.log.space;
         let (free_bytes, reserve_bytes) = (space.free_bytes(), space.reserve_bytes);
         findings

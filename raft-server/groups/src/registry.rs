@@ -113,6 +113,10 @@ impl Registry {
         lock(&self.state).groups.contains_key(&group)
     }
 
+    pub(crate) fn is_stored(&self, group: GroupId) -> bool {
+        lock(&self.state).groups.get(&group).is_some_and(|(_, phase)| phase.is_stored())
+    }
+
     /// Begins to change a group that exists. Returns its identity and its phase so far.
     pub(crate) fn begin_change(
         &self,

@@ -185,10 +185,15 @@ async fn decommission_keeps_the_old_voter_until_its_replacement_has_caught_up() 
     let learner = MembershipChange::AddLearner { node: NodeId(3), info: MemberInfo::default() };
     member(&hosts[1], 0).change_membership_within(learner, None, PATIENCE).await.unwrap();
     let plan = Decommission::new(NodeId(1)).replacements([NodeId(3)]);
-    let early = hosts[1].decommission(&plan, Duration::from_secs(1)).await;
+    let mut work = std::pin::pin!(hosts[1].decommission(&plan, PATIENCE));
+    let early = tokio::time::timeout(Duration::from_secs(1), &mut work).await;
+    // The call also covers a group that appears meanwhile.
+    create(&hosts[..2], 1..2).await;
+    hosts[2].create(GroupId(1), Start::join(), Text::default()).await.unwrap();
     gate.set_closed(false);
     assert!(early.is_err());
-    hosts[1].decommission(&plan, PATIENCE).await.unwrap();
+    work.await.unwrap();
+    assert_members(&hosts[1], 1, &[2, 3]).await;
     assert_members(&hosts[1], 0, &[2, 3]).await;
 }
 

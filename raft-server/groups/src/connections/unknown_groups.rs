@@ -1,6 +1,6 @@
 //! Messages for groups that a host does not have.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use raft_core::{Body, GroupId, Incarnation, LogIndex, Message, NodeId};
@@ -48,9 +48,10 @@ pub(crate) struct UnknownGroups {
     registry: Arc<Registry>,
     pub(crate) shards: OnceCell<Weak<dyn ShardPort>>,
     pub(crate) callback: Mutex<Option<UnknownGroupCallback>>,
-    reported: Mutex<BTreeSet<(GroupId, bool)>>,
+    /// Each with its sender.
+    reported: Mutex<BTreeMap<(GroupId, bool), NodeId>>,
     /// The groups for which leaders have sent in the last election timeout.
-    with_leaders: Mutex<BTreeSet<GroupId>>,
+    with_leaders: Mutex<BTreeMap<GroupId, NodeId>>,
 }
 
 impl UnknownGroups {
@@ -86,12 +87,12 @@ impl UnknownGroups {
         let reported = std::mem::take(&mut *lock(&self.reported));
         let led = reported
             .into_iter()
-            .filter_map(|(group, is_from_leader)| is_from_leader.then_some(group));
-        let mut led: BTreeSet<_> = led.collect();
+            .filter_map(|((group, is_from_leader), from)| is_from_leader.then_some((group, from)));
+        let mut led: BTreeMap<_, _> = led.collect();
         let unreported =
             absent.into_iter().filter_map(|AbsentMember { group, leader, incarnation }| {
                 let was_destroyed = self.was_destroyed(group, incarnation)?;
-                led.insert(group).then_some(UnknownGroup {
+                led.insert(group, leader).is_none().then_some(UnknownGroup {
                     group,
                     from: leader,
                     is_from_leader: true,
@@ -103,14 +104,19 @@ impl UnknownGroups {
         unreported.into_iter().for_each(|unknown| self.report(unknown));
     }
 
-    pub(crate) fn with_leaders(&self) -> usize {
-        lock(&self.with_leaders).len()
+    /// How many groups with leaders the embedder is told to join.
+    pub(crate) fn to_join(&self, is_draining: bool) -> usize {
+        let led = lock(&self.with_leaders).clone();
+        let has_left = |group| is_draining && self.was_destroyed(group, None) == Some(true);
+        led.into_iter()
+            .filter(|&(group, from)| !self.may_be_shard(group, from) && !has_left(group))
+            .count()
     }
 
     /// Whether a leader has lately sent for this group.
     pub(crate) fn has_leader(&self, group: GroupId) -> bool {
-        let is_reported = lock(&self.reported).contains(&(group, true));
-        is_reported || lock(&self.with_leaders).contains(&group)
+        let is_reported = lock(&self.reported).contains_key(&(group, true));
+        is_reported || lock(&self.with_leaders).contains_key(&group)
     }
 
     pub(super) fn on_message(&self, message: &Message) {
@@ -124,7 +130,7 @@ impl UnknownGroups {
         };
         let is_new = {
             let mut reported = lock(&self.reported);
-            reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader))
+            reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader), from).is_none()
         };
         if is_new {
             self.report(UnknownGroup { group, from, is_from_leader, was_destroyed });
@@ -140,10 +146,14 @@ impl UnknownGroups {
         }
     }
 
+    fn may_be_shard(&self, group: GroupId, peer: NodeId) -> bool {
+        self.shard_port().is_some_and(|it| !it.is_ordinary(group, peer))
+    }
+
     fn report(&self, unknown: UnknownGroup) {
         let (Some(callback), group) = (lock(&self.callback).clone(), unknown.group) else { return };
         // A shard could not start beside a member that the embedder has joined under its id.
-        if self.shard_port().is_some_and(|it| !it.is_ordinary(group, unknown.from)) {
+        if self.may_be_shard(group, unknown.from) {
             return;
         }
         if let Err(panic) = catch_panic(|| callback(unknown)) {

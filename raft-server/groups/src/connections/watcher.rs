@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use raft_core::{GroupId, LogIndex, Membership, NodeId};
+use raft_core::{GroupId, Identity, LogIndex, Membership, NodeId};
 
 use super::liveness::Liveness;
 use super::notes::Note;
@@ -220,6 +220,15 @@ impl Watcher {
         lock(&self.watch).on_awake(group);
         drop(absent);
         self.with(|watch| watch.refuse(group, leader));
+    }
+
+    /// The members that run here, and whose leaders expect an earlier incarnation.
+    pub(crate) fn unadmitted(&self) -> Vec<Identity> {
+        let successor = |expected: AbsentMember| {
+            let own = self.slots.get(expected.group)?.identity;
+            (expected.incarnation? < own.incarnation).then_some(own)
+        };
+        self.absent_members().into_iter().filter_map(successor).collect()
     }
 
     /// Those whose leaders' hosts are connected.

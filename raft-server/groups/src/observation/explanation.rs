@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use raft_core::{GroupId, NodeId, ReadableBytes};
+use raft_core::{GroupId, Incarnation, NodeId, ReadableBytes};
 use raft_server_node::RefusedSnapshot;
 
 use super::status::HostStatus;
@@ -75,6 +75,8 @@ pub enum Finding {
     },
     /// The host is [draining](crate::GroupHost::drain), and still leads so many groups.
     Draining(usize),
+    /// So many members have lost their data, and wait for `replace_member`. With the group and the incarnation of the first.
+    NotAdmitted(usize, GroupId, Incarnation),
 }
 
 impl Finding {
@@ -117,13 +119,7 @@ impl fmt::Display for Finding {
                 write!(f, "{count} groups wait for the runtime: too many are awake for its cores")
             }
             Self::GroupStopped(group, reason) => write!(f, "group {group} does not run: {reason}"),
-            Self::WithoutLeader(1, groups) if groups.len() == 1 => {
-                write!(f, "group {} knows no leader", groups[0])
-            }
-            Self::WithoutLeader(count, groups) => {
-                let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
-                write!(f, "{count} groups know no leader, such as {}", groups.join(", "))
-            }
+            Self::WithoutLeader(count, groups) => write_leaderless(f, *count, groups),
             Self::ElectionsQueued(count) => {
                 write!(f, "{count} groups wait for their turn to campaign")
             }
@@ -144,6 +140,10 @@ impl fmt::Display for Finding {
             Self::Draining(count) => {
                 write!(f, "the host is draining, and still leads {count} of its groups")
             }
+            Self::NotAdmitted(count, group, incarnation) => write!(
+                f,
+                "{count} groups expect a member whose data this host has lost: replace each, such as that of group {group} with incarnation {incarnation}"
+            ),
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",
@@ -159,4 +159,12 @@ impl fmt::Display for HostExplanation {
         write!(f, "host {}: {}", self.node, self.status)?;
         self.findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
     }
+}
+
+fn write_leaderless(f: &mut fmt::Formatter<'_>, count: usize, groups: &[GroupId]) -> fmt::Result {
+    if let (1, [group]) = (count, groups) {
+        return write!(f, "group {group} knows no leader");
+    }
+    let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
+    write!(f, "{count} groups know no leader, such as {}", groups.join(", "))
 }

@@ -31,6 +31,7 @@ const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 
 const NOT_ENDED: &str = "its move has not ended yet";
 const NO_REPLACEMENT: &str = "name a replacement that is connected, does not drain, has space, and is not a voter of the group, or let the group shrink";
+const NOT_RUNNING: &str = "it is not running on this host, so recover or destroy it";
 const BUSY_SHARD: &str = "it is in a split or a merge: wait for that, or abort it";
 
 /// Which host leaves its groups, and which hosts replace it.
@@ -50,7 +51,7 @@ enum Obstacle {
     Moving(String),
     /// The group may have no quorum.
     Waiting(String),
-    /// Only another plan helps.
+    /// Only the operator can help.
     Lasting(&'static str),
 }
 
@@ -125,21 +126,27 @@ impl GroupHost {
         let work = async {
             let _alone = self.parts().operating.decommission.lock().await;
             lock(&self.parts().watcher.probed).clear();
+            let reasons = &reasons;
             let leave = |group| {
-                let reasons = &reasons;
-                self.leave_group(group, plan, move |reason| {
-                    drop(lock(reasons).insert(group, reason))
-                })
+                self.leave_group(group, plan, move |it| drop(lock(reasons).insert(group, it)))
             };
-            stream::iter(self.groups_with(plan.host)).for_each_concurrent(MOVING_MAX, leave).await;
-            // A member that is being collected has no handle, and would count as remaining.
-            while self.parts().registry.has_changes() {
+            // Further passes find the groups that had to wait, and those that this host has joined as a replacement.
+            loop {
+                let mut groups = self.groups_with(plan.host);
+                groups.retain(|it| !matches!(lock(reasons).get(it), Some(Obstacle::Lasting(_))));
+                if groups.is_empty() {
+                    break;
+                }
+                stream::iter(groups).for_each_concurrent(MOVING_MAX, leave).await;
                 sleep(self.parts().settings.heartbeat_interval / 2).await;
             }
         };
         let _ = timeout(time_max, work).await;
-        // This also finds the groups that were created meanwhile.
-        let reason = |group| lock(&reasons).remove(&group).unwrap_or_else(|| NOT_ENDED.to_owned());
+        let reason = |group| match lock(&reasons).remove(&group) {
+            Some(Obstacle::Moving(reason) | Obstacle::Waiting(reason)) => reason,
+            Some(Obstacle::Lasting(reason)) => reason.to_owned(),
+            None => NOT_ENDED.to_owned(),
+        };
         Unfinished::check(
             self.groups_with(plan.host).into_iter().map(|it| (it, reason(it))).collect(),
         )
@@ -156,28 +163,32 @@ impl GroupHost {
         self.parts().unknown.shard_port().filter(|it| it.has(group))
     }
 
-    async fn leave_group(&self, group: GroupId, plan: &Decommission, report: impl Fn(String)) {
+    async fn leave_group(&self, group: GroupId, plan: &Decommission, report: impl Fn(Obstacle)) {
         let settings = &self.parts().settings;
         let patience = settings.election_timeout_min.saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
         let (mut responded, mut round) = (Instant::now(), None);
         while responded.elapsed() < patience {
             let Some(member) = self.group(group) else {
-                return report(
-                    "it is not running on this host, so recover or destroy it".to_owned(),
-                );
+                // It may be starting or being collected, and other hosts can move a shard that has stopped here.
+                let stays =
+                    self.parts().registry.is_stored(group) && self.shards_with(group).is_none();
+                return report(if stays {
+                    Obstacle::Lasting(NOT_RUNNING)
+                } else {
+                    waiting(NOT_RUNNING)
+                });
             };
             if self.has_left(plan.host, &member) {
                 return;
             }
             let stepped = self.take_step(&member, plan, &mut round, patience).await;
-            match stepped.err().unwrap_or_else(|| Obstacle::Moving(NOT_ENDED.to_owned())) {
-                Obstacle::Moving(reason) => {
-                    responded = Instant::now();
-                    report(reason);
-                }
-                Obstacle::Waiting(reason) => report(reason),
-                Obstacle::Lasting(reason) => return report(reason.to_owned()),
+            let obstacle = stepped.err().unwrap_or_else(|| Obstacle::Moving(NOT_ENDED.to_owned()));
+            match obstacle {
+                Obstacle::Moving(_) => responded = Instant::now(),
+                Obstacle::Waiting(_) => {}
+                Obstacle::Lasting(_) => return report(obstacle),
             }
+            report(obstacle);
             sleep(settings.heartbeat_interval / 2).await;
         }
     }
@@ -191,7 +202,10 @@ impl GroupHost {
     ) -> Result<(), Obstacle> {
         let (group, raft) = (member.identity().group, member.status().await.raft);
         let (membership, shards) = (&raft.membership, self.shards_with(group));
-        member.leadership().leader.ok_or_else(|| waiting("its member here knows no leader"))?;
+        member
+            .leadership()
+            .leader
+            .ok_or_else(|| waiting("it has no quorum, or its member here was never admitted"))?;
         if shards.is_some() {
             // A split needs the members that have committed it.
             member.read_barrier(ReadConsistency::Linearizable).await.map_err(waiting)?;
