@@ -21,6 +21,8 @@ use crate::simulation::Damage;
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(3);
 /// The clients of a flood.
 const FLOOD_CLIENTS: u64 = 24;
+/// The floods and compactions between a tombstone and a restart.
+const CLEANING_ROUNDS: usize = 4;
 
 /// Causes faults for this time, and returns when all have ended.
 pub(super) async fn cause_faults(hosts: &Arc<Hosts>, time: Duration) {
@@ -192,6 +194,27 @@ impl Target {
         ) {
             group.shared.violate("a destroyed member does not come back", &format!("{again:?}"));
         }
+        if hosts.world.one_in(2) {
+            self.restart_after_cleaning().await;
+        }
+    }
+
+    /// Another group writes until the log cleaner has likely passed the tombstone. Only a start reads it again.
+    async fn restart_after_cleaning(&self) {
+        let Self { hosts, node, group, .. } = self;
+        let Some(other) = hosts.groups.iter().find(|it| it.id != group.id && it.has(*node)) else {
+            return;
+        };
+        group.state().unopened = Some(*node);
+        for _ in 0..CLEANING_ROUNDS {
+            flood(hosts, other, Duration::from_millis(100)).await;
+            if let Some(handle) = hosts.members(other).handle(*node) {
+                let _ = timeout(REQUEST_TIME_MAX, handle.compact()).await;
+            }
+        }
+        self.log("restarts with tombstones");
+        hosts.crash(*node);
+        group.state().unopened = None;
     }
 
     fn log(&self, kind: &'static str) {

@@ -152,6 +152,7 @@ impl Hosts {
             }
             Err(error) => return self.world.violate("hosts start again", &format!("{error:?}")),
         };
+        self.check_tombstones(node, &host);
         let reported = Arc::new(Mutex::new(BTreeSet::new()));
         let reports = Arc::clone(&reported);
         host.on_unknown_group(move |unknown| {
@@ -177,6 +178,16 @@ impl Hosts {
             }
         }
         self.crash(node);
+    }
+
+    fn check_tombstones(&self, node: NodeId, host: &GroupHost) {
+        for group in &self.groups {
+            let next = host.identity_of(group.id).incarnation;
+            if group.state().destroyed.get(&node).is_some_and(|&last| next <= last) {
+                let observed = format!("host {node} has lost its tombstone");
+                group.shared.violate("a destroyed member does not come back", &observed);
+            }
+        }
     }
 
     /// A host that has lost its disk learns of its groups from their leaders.

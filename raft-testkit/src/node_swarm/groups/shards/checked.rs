@@ -42,7 +42,8 @@ pub(super) struct Process {
 
 pub(super) struct CheckedEngine(pub(super) Box<dyn ShardEngine>, pub(super) Arc<Process>);
 
-struct CheckedMachine(Box<dyn ShardMachine>, Arc<Process>, GroupId);
+/// With the keys of its shard, if it has executed a command since they have last changed.
+struct CheckedMachine(Box<dyn ShardMachine>, Arc<Process>, GroupId, Option<KeyRange>);
 
 impl Ledger {
     pub(super) fn new(world: &Arc<Shared>) -> Self {
@@ -109,7 +110,7 @@ impl ShardEngine for CheckedEngine {
     }
 
     fn open(&self, group: GroupId) -> Result<Box<dyn ShardMachine>, StorageFailure> {
-        Ok(Box::new(CheckedMachine(self.0.open(group)?, Arc::clone(&self.1), group)))
+        Ok(Box::new(CheckedMachine(self.0.open(group)?, Arc::clone(&self.1), group, None)))
     }
 
     fn remove(&self, group: GroupId, keys: Option<&KeyRange>) -> Result<(), StorageFailure> {
@@ -127,6 +128,7 @@ impl ShardMachine for CheckedMachine {
         let (command, place) =
             decode(command).ok().zip(decode(&output).ok()).expect("it was executed");
         self.1.ledger.on_appended(command, place, shard);
+        self.3 = Some(shard.keys.clone());
         Ok(output)
     }
 
@@ -143,7 +145,7 @@ impl ShardMachine for CheckedMachine {
         own: StoredShard,
         transition: Transition<'_>,
     ) -> Result<(), StorageFailure> {
-        let Self(inner, process, group) = self;
+        let Self(inner, process, group, keys) = self;
         let (kind, other) = match &transition {
             Transition::None => return process.write(200, || inner.store(own, transition)),
             Transition::Split { child, .. } => ("applied splits", Some(child.0)),
@@ -151,6 +153,12 @@ impl ShardMachine for CheckedMachine {
             Transition::Restore { source: Some(it), .. } => ("snapshots over merges", Some(it.0)),
             Transition::Restore { source: None, .. } => ("snapshots", None),
         };
+        if let (Some(held), Transition::Restore { cleared, .. }) = (keys.take(), &transition)
+            && !cleared.covers(&held)
+        {
+            let observed = format!("shard {group} has {held:?}, and clears {cleared:?}");
+            process.ledger.world.violate("a snapshot replaces all data of its shard", &observed);
+        }
         process.ledger.count(kind);
         process.ledger.world.log(format_args!(
             "host {}, shard {group} at {}: {kind}, {other:?}",
