@@ -58,7 +58,8 @@ pub(crate) fn run(directory: &Path, ip: IpAddr, node: u16, mode: &str) -> anyhow
     let host = runtime.block_on(start(directory, ip, node, mode))?;
     let members = (0..GROUPS).map(|it| host.group(GroupId(it)).context("a group does not run"));
     let members = members.collect::<anyhow::Result<Vec<_>>>()?;
-    for member in members[..BUSY_GROUPS].iter().cloned() {
+    for member in &members[..BUSY_GROUPS] {
+        let member = member.clone();
         runtime.spawn(async move {
             while write(&member).await.is_ok() {
                 sleep(PAUSE).await;
