@@ -21,9 +21,10 @@ async fn one_group() -> Hosts {
     hosts
 }
 
-/// At the leader: the proposal, a response and the output. At each follower: the append and its sync.
+/// At the leader: the proposal, a response and the output. At each follower: the append and its sync. A disk that
+/// ends out of this order adds a turn.
 #[tokio::test(start_paused = true)]
-async fn write_takes_fewer_than_8_turns_on_three_hosts() {
+async fn write_takes_fewer_than_9_turns_on_three_hosts() {
     let hosts = one_group().await;
     let turns = || hosts.all.iter().map(|host| host.status().turns).sum::<u64>();
     let before = turns();
@@ -31,7 +32,7 @@ async fn write_takes_fewer_than_8_turns_on_three_hosts() {
         hosts.member(0, 0).propose(COMMAND).await.unwrap();
     }
     let turns = turns() - before;
-    assert!((5 * WRITES..8 * WRITES).contains(&turns), "{turns} turns");
+    assert!((5 * WRITES..9 * WRITES).contains(&turns), "{turns} turns");
 }
 
 #[tokio::test(start_paused = true)]

@@ -271,7 +271,7 @@ impl fmt::Debug for Host {
 
 /// The time since the machine was booted, suspension included.
 #[cfg(target_os = "linux")]
-pub(crate) fn boot_clock() -> Duration {
+fn boot_clock() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
 
     let since_boot = clock_gettime(ClockId::Boottime);
@@ -282,7 +282,7 @@ pub(crate) fn boot_clock() -> Duration {
 
 /// The time since the first reading in this process.
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn boot_clock() -> Duration {
+fn boot_clock() -> Duration {
     use std::sync::OnceLock;
     use std::time::Instant;
 

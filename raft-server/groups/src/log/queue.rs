@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use raft_core::ports::{LogReader, StoreError};
-use raft_core::{BrokenMark, Entry, GroupId, Incarnation, Persist, Recovered};
+use raft_core::{BrokenMark, GroupId, Incarnation, Persist, Recovered};
 use raft_server_node::hosted::{LogReports, LogTask};
 use raft_storage::shared_log::SharedLogUsage;
 use tokio::sync::{Notify, oneshot, watch};
@@ -64,8 +64,7 @@ pub(crate) struct LogProgress {
 impl Request {
     /// About the disk space that its entries take.
     pub(super) fn entry_bytes(&self) -> u64 {
-        let Self::Task(LogTask::Persist(change)) = self else { return 0 };
-        change.entries.iter().map(Entry::weight_bytes).sum()
+        if let Self::Task(task) = self { task.entry_bytes() } else { 0 }
     }
 }
 

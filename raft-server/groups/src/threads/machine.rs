@@ -81,7 +81,7 @@ impl Machine {
     /// Starts the workers. `submit` takes the changes of each pass for the log.
     pub(crate) fn start_workers(
         &self,
-        submit: impl Fn(&mut Vec<(GroupId, LogTask)>) + Clone + Send + 'static,
+        submit: impl Fn(&mut Vec<(GroupId, LogTask)>) + Clone + Send + Sync + 'static,
     ) {
         // A simulated machine may crash after any cycle.
         let cycles_max = if self.simulation.is_some() { 1 } else { PASS_CYCLES_MAX };

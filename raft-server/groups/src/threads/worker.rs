@@ -20,6 +20,9 @@ use super::pool::Pool;
 use super::timers::Timers;
 use super::worker_inbox::{Assignment, Inbox, TaskWaker, Work};
 
+/// Entries count against the reserve of the disk only once they are submitted, so a pass submits large ones early.
+const UNSUBMITTED_BYTES_MAX: u64 = 32 << 10;
+
 pub(super) struct Worker {
     inbox: Arc<Inbox>,
     /// By key. A late wake for a key that was used again costs one cycle.
@@ -58,12 +61,10 @@ impl Worker {
             poll_fn(|context| self.poll_ready(context, &mut keys)).await;
             self.choose(&mut keys);
             self.pools.iter().for_each(|pool| pool.defer_wakes());
-            unconstrained(async { self.run_pass(&keys) }).await;
+            unconstrained(async { self.run_pass(&keys, &submit) }).await;
             self.inbox.count_pass(keys.len());
             keys.clear();
-            if !self.pass.log_tasks.is_empty() {
-                submit(&mut self.pass.log_tasks);
-            }
+            self.pass.submit(&submit);
             self.pools.iter().for_each(|pool| pool.wake_deferred());
         }
     }
@@ -114,7 +115,7 @@ impl Worker {
         keys.extend(wanted.drain(..count - of_others).chain(others.drain(..of_others)));
     }
 
-    fn run_pass(&mut self, keys: &[usize]) {
+    fn run_pass(&mut self, keys: &[usize], submit: impl Fn(&mut Vec<(GroupId, LogTask)>)) {
         keys.iter().filter_map(|&key| self.driver(key)).for_each(HostedDriver::prefetch_mailbox);
         for &key in keys {
             let place = &mut self.places[key];
@@ -135,6 +136,9 @@ impl Worker {
                 && panic::catch_unwind(AssertUnwindSafe(|| self.take_turn(key))).is_err()
             {
                 self.remove(key);
+            }
+            if self.pass.entry_bytes() >= UNSUBMITTED_BYTES_MAX {
+                self.pass.submit(&submit);
             }
         }
     }

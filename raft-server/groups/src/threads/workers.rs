@@ -37,7 +37,7 @@ impl Workers {
     }
 
     /// The task of each worker. The threads of `pools` are woken at the end of a pass.
-    pub(super) fn tasks<S: Fn(&mut Vec<(GroupId, LogTask)>) + Clone + Send + 'static>(
+    pub(super) fn tasks<S: Fn(&mut Vec<(GroupId, LogTask)>) + Clone + Send + Sync + 'static>(
         &self,
         cycles_max: usize,
         pools: [Arc<Pool>; 2],

@@ -11,7 +11,7 @@ use tracing::{Instrument, Span};
 
 use super::cycle::Driver;
 use crate::error::StopReason;
-use crate::host::{NodeTask, boot_clock};
+use crate::host::NodeTask;
 use crate::log_task::LogTask;
 use crate::mailbox::{Arrivals, Deferral, Mailbox, Owner, WorkerInbox};
 use crate::observation::health::Health;
@@ -27,8 +27,9 @@ const DEFERRED_ENTRIES_MAX: u64 = 8;
 /// What the groups of a worker share in a pass.
 #[derive(Debug)]
 pub struct Pass {
-    /// The changes of all groups. The worker submits them at the end of the pass.
-    pub log_tasks: Vec<(GroupId, LogTask)>,
+    /// The changes of all groups, and the weight of their entries.
+    log_tasks: Vec<(GroupId, LogTask)>,
+    entry_bytes: u64,
     owner: Arc<Owner>,
     /// The machine's clock and the runtime's, read after the last mailbox was taken. With an earlier time, a read that
     /// has arrived during a pause would be served from an expired lease.
@@ -57,7 +58,22 @@ impl Pass {
     #[must_use]
     pub fn new(inbox: Arc<dyn WorkerInbox>) -> Self {
         let (log_tasks, effects, tasks_of_cycle) = Default::default();
-        Self { log_tasks, owner: Arc::new(Owner::new(inbox)), time: None, effects, tasks_of_cycle }
+        let owner = Arc::new(Owner::new(inbox));
+        Self { log_tasks, entry_bytes: 0, owner, time: None, effects, tasks_of_cycle }
+    }
+
+    /// The weight of the entries that are not submitted.
+    #[must_use]
+    pub const fn entry_bytes(&self) -> u64 {
+        self.entry_bytes
+    }
+
+    /// Passes the changes of all groups to the log, which takes them all. It must end each pass.
+    pub fn submit(&mut self, log: impl FnOnce(&mut Vec<(GroupId, LogTask)>)) {
+        self.entry_bytes = 0;
+        if !self.log_tasks.is_empty() {
+            log(&mut self.log_tasks);
+        }
     }
 }
 
@@ -123,7 +139,8 @@ impl HostedDriver {
 
     /// Runs a cycle. Returns when the next one is due if nothing arrives, or why the group [stops](Self::stop).
     pub fn cycle(&mut self, pass: &mut Pass) -> ControlFlow<StopReason, Option<Instant>> {
-        let (reading, instant) = *pass.time.get_or_insert_with(|| (boot_clock(), Instant::now()));
+        let (reading, instant) =
+            *pass.time.get_or_insert_with(|| (self.driver.clock.host().now(), Instant::now()));
         let (driver, entered) = (&mut *self.driver, self.span.enter());
         let now = driver.clock.at(reading);
         let arrivals = self.taken.take().unwrap_or_else(|| pass.owner.take_spare());
@@ -144,6 +161,7 @@ impl HostedDriver {
         if matches!(outcome, ControlFlow::Break(StopReason::Panicked { .. })) {
             pass.tasks_of_cycle.clear();
         }
+        pass.entry_bytes += pass.tasks_of_cycle.iter().map(LogTask::entry_bytes).sum::<u64>();
         let group = driver.shared.identity.group;
         pass.log_tasks.extend(pass.tasks_of_cycle.drain(..).map(|task| (group, task)));
         outcome?;
