@@ -14,8 +14,8 @@ const WRITES: u64 = 200;
 /// Far less than a heartbeat interval.
 const PROMPT: Duration = Duration::from_millis(20);
 
-async fn one_group() -> Hosts {
-    let hosts = Hosts::start(Links::QUICK).await;
+async fn one_group(links: Links) -> Hosts {
+    let hosts = Hosts::start(links).await;
     hosts.create(1).await;
     hosts.let_first_lead().await;
     hosts
@@ -25,7 +25,7 @@ async fn one_group() -> Hosts {
 /// ends out of this order adds a turn.
 #[tokio::test(start_paused = true)]
 async fn write_takes_fewer_than_9_turns_on_three_hosts() {
-    let hosts = one_group().await;
+    let hosts = one_group(Links::QUICK).await;
     let turns = || hosts.all.iter().map(|host| host.status().turns).sum::<u64>();
     let before = turns();
     for _ in 0..WRITES {
@@ -37,7 +37,8 @@ async fn write_takes_fewer_than_9_turns_on_three_hosts() {
 
 #[tokio::test(start_paused = true)]
 async fn no_request_after_a_write_waits_for_a_timer() {
-    let hosts = one_group().await;
+    // Without a delay, the disks of leader and followers end in any order.
+    let hosts = one_group(Links { delay: Duration::ZERO, bytes_per_second: u64::MAX }).await;
     for is_third_cut in [false, true] {
         hosts.network.without_messages.lock().unwrap().extend(is_third_cut.then_some(NODES[2]));
         for member in [0, 1].map(|host| hosts.member(host, 0)) {
