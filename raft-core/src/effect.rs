@@ -224,7 +224,7 @@ pub enum Refusal {
         /// The target of the transfer.
         to: NodeId,
     },
-    /// The node cannot be the target of a transfer: it is no voter, or it is the leader itself.
+    /// The node cannot be the target of a transfer: it is no voter, a witness, or the leader itself.
     #[error("node {node} is not another voter: leadership cannot be transferred to it")]
     InvalidTarget {
         /// The node.

@@ -206,6 +206,8 @@ pub enum RoleCause {
     Removed,
     /// A test set the role.
     Forced,
+    /// The leader is a witness, and has no entries left to send to a full voter.
+    Witness,
 }
 
 /// Why the target of a transfer does not lead. A retry is safe.

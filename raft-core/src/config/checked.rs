@@ -29,11 +29,13 @@ pub struct Config {
     lease_duration: Option<Duration>,
     /// See [`Config::vote_withholding`].
     vote_withholding: Option<Duration>,
+    is_witness: bool,
 }
 
 recorded! {
     Config {
         identity, seed, own, settings, message_bytes_max, lease_duration, vote_withholding,
+        is_witness since 2 = false,
     }
 }
 
@@ -62,6 +64,7 @@ impl Config {
                 own: settings.clone(),
                 settings,
                 message_bytes_max: None,
+                is_witness: false,
             }),
         }
     }
@@ -70,6 +73,24 @@ impl Config {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed, ..self }
+    }
+
+    /// The same configuration for a [witness](crate::MemberInfo::into_witness). Its node emits no effect for a state
+    /// machine or a snapshot, counts committed entries as applied, and refuses proposals and reads.
+    ///
+    /// A leader sends a witness *positions*: [`InstallSnapshot`](crate::InstallSnapshot) as an ordinary message, without
+    /// data. Only the host of a witness may pass that on to its node. The host must also record the kind durably: the log
+    /// of a witness continues no state.
+    #[must_use]
+    pub const fn into_witness(mut self) -> Self {
+        self.is_witness = true;
+        self
+    }
+
+    /// Whether the node is a witness.
+    #[must_use]
+    pub const fn is_witness(&self) -> bool {
+        self.is_witness
     }
 
     /// The identity of the node.

@@ -16,7 +16,8 @@ pub struct CompactionPolicy {
     /// Default: 64 MiB.
     pub kept_bytes_max: u64,
     /// Bytes that a leader keeps behind the durably applied index for a follower that lacks them. A
-    /// follower that lacks more gets a snapshot. Default: 256 MiB.
+    /// follower that lacks more gets a snapshot. The leader has its witnesses keep as much for a full member.
+    /// Default: 256 MiB.
     pub follower_bytes_max: u64,
     /// Bytes that a leader keeps behind the durably applied index for a follower that installs a
     /// snapshot, and until it has caught up after that: the entries after the snapshot. Beyond that

@@ -91,6 +91,7 @@ impl fmt::Display for RoleCause {
             Self::StorageStalled => "the disk makes no progress",
             Self::Removed => "it is no longer a voter",
             Self::Forced => "a test set the role",
+            Self::Witness => "it is a witness, and has no entries to send to a full voter",
         })
     }
 }

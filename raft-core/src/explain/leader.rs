@@ -107,6 +107,13 @@ pub enum LeaderFinding {
         /// How long ago.
         ago: Duration,
     },
+    /// This node is a witness and leads, so the cluster serves no request.
+    WitnessLeads,
+    /// This node is a witness, and has dropped entries that a candidate lacks.
+    WitnessCannotHelp {
+        /// The candidate.
+        node: NodeId,
+    },
 }
 
 /// A set of voters, of which a majority is needed.
@@ -152,10 +159,17 @@ pub enum VoteRefusal {
     TermNotLater,
 }
 
+const WITNESS_LEADS: &str =
+    "this witness leads only until a full member has its log; no request is served meanwhile";
+const CANNOT_HELP: &str =
+    "lacks entries that this witness has dropped: start the full member that has them";
+
 impl fmt::Display for LeaderFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Halted => f.write_str("the node has halted"),
+            Self::WitnessLeads => f.write_str(WITNESS_LEADS),
+            Self::WitnessCannotHelp { node } => write!(f, "node {node} {CANNOT_HELP}"),
             Self::Contradiction(found) => write!(f, "{found}"),
             Self::NoMembership => f.write_str(
                 "the log names no members: the node waits for a leader that admits it",

@@ -29,6 +29,16 @@ pub enum FollowerFinding {
         /// The follower.
         node: NodeId,
     },
+    /// A full voter may lack entries that the witnesses have dropped.
+    BeyondWitness {
+        /// The voter.
+        node: NodeId,
+    },
+    /// The cluster has a witness, and fewer than two [full copies](crate::Node::full_copies).
+    FullCopies {
+        /// Their number.
+        count: usize,
+    },
 }
 
 /// Why a follower does not hold the whole log.
@@ -148,6 +158,14 @@ impl fmt::Display for FollowerFinding {
                     "node {node} has acknowledged entry {match_index} of {last_index}: {need}"
                 )
             }
+            Self::BeyondWitness { node } => write!(
+                f,
+                "node {node} may lack entries that no witness keeps: only a full member can bring it up to date"
+            ),
+            Self::FullCopies { count: 0 } => f.write_str("no full copy responds: start the full member that led last"),
+            Self::FullCopies { .. } => f.write_str(
+                "the cluster has one full copy, and stops if that is lost: repair or replace the other full member",
+            ),
             Self::LostEntries { node } => {
                 write!(f, "node {node} has lost entries that it had acknowledged: replace it")
             }

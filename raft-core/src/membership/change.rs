@@ -122,6 +122,13 @@ pub enum PromoteWhen {
 }
 
 impl MembershipChange {
+    /// Whether it describes a member as a witness.
+    #[must_use]
+    pub fn names_witness(&self) -> bool {
+        matches!(self, Self::AddLearner { info, .. } if info.is_witness())
+            || matches!(self, Self::Set { nodes, .. } if nodes.values().any(MemberInfo::is_witness))
+    }
+
     /// The final configuration that this change makes of `current`, which is not joint.
     ///
     /// # Errors
@@ -162,6 +169,9 @@ impl MembershipChange {
                 let info = target.nodes.entry(*node).or_default();
                 info.peer_address.clone_from(peer_address);
                 info.client_address.clone_from(client_address);
+                if current.is_witness(*node) {
+                    target = target.with_witness(*node);
+                }
             }
             Self::SetPriority { node, priority } => {
                 known_member(current, *node)?;
@@ -177,6 +187,7 @@ impl MembershipChange {
                 }
             }
         }
+        check_kinds(current, &target)?;
         target.check_described(self)?;
         check_incarnations(current, &target)?;
         Ok(target)
@@ -218,6 +229,16 @@ fn replace(
     }
     target.replace_by_learner(node, incarnation);
     Ok(())
+}
+
+/// A witness has no state to become a full member with, and a full member would keep an outdated state as a witness.
+fn check_kinds(current: &Membership, target: &Membership) -> Result<(), MembershipRefusal> {
+    let differs = |&node: &NodeId| current.is_witness(node) != target.is_witness(node);
+    current
+        .members()
+        .into_iter()
+        .find(differs)
+        .map_or(Ok(()), |node| Err(MembershipRefusal::OtherKind(node)))
 }
 
 /// A pinned incarnation is not exchanged while its node votes: the new one has lost the vote and

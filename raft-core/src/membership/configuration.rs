@@ -15,6 +15,9 @@ use crate::types::{Incarnation, LogIndex, NodeId};
 /// The most bytes of one address: a DNS name of 253 bytes, a colon and a port need 259.
 pub const ADDRESS_BYTES_MAX: usize = 260;
 
+/// Begins the client address of a witness. No host name begins like this, and every released format can carry it.
+const WITNESS_MARK: &str = "(witness)";
+
 /// A configuration of the cluster (thesis §4). While `outgoing` is not empty it is a joint
 /// configuration: elections and commitment need a majority of `voters` *and* one of `outgoing`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -47,6 +50,8 @@ pub struct MemberInfo {
     pub peer_address: String,
     /// Where clients reach the member; empty if the host knows it from elsewhere. At most
     /// [`ADDRESS_BYTES_MAX`].
+    ///
+    /// For a [witness](Self::into_witness) it begins with `(witness)`.
     pub client_address: String,
     /// Whether this voter is to lead rather than others.
     pub priority: Priority,
@@ -85,6 +90,68 @@ pub enum MembershipError {
     /// The settings break a rule.
     #[error(transparent)]
     InvalidSettings(ConfigError),
+    /// Entries could be committed without reaching a state machine.
+    #[error(
+        "the witnesses alone would be a majority of the voters; add a full member, or remove a witness first"
+    )]
+    WitnessMajority,
+    /// A witness has a priority.
+    #[error("node {0} is a witness, so its priority must be 0")]
+    WitnessPriority(NodeId),
+}
+
+impl MemberInfo {
+    /// The same member as a *witness*: it votes and stores the recent log, but has no state machine. Its priority is
+    /// [`Priority::NEVER`]. A member keeps its kind until it is removed, and its node must be
+    /// [configured](crate::Config::into_witness) as that kind.
+    #[must_use]
+    pub fn into_witness(self) -> Self {
+        let client_address = [WITNESS_MARK, self.admin_address()].concat();
+        Self { client_address, priority: Priority::NEVER, ..self }
+    }
+
+    /// Whether it is a witness. Other members are *full members*.
+    #[must_use]
+    pub fn is_witness(&self) -> bool {
+        self.client_address.starts_with(WITNESS_MARK)
+    }
+
+    /// The client address without the mark of a witness.
+    #[must_use]
+    pub fn admin_address(&self) -> &str {
+        self.client_address.strip_prefix(WITNESS_MARK).unwrap_or(&self.client_address)
+    }
+}
+
+/// Witnesses.
+impl Membership {
+    /// The same founders with this node as a [witness](MemberInfo::into_witness). It becomes a voter if it is no member.
+    #[must_use]
+    pub fn with_witness(mut self, node: NodeId) -> Self {
+        if !self.contains(node) {
+            self.voters.insert(node);
+        }
+        let info = self.nodes.remove(&node).unwrap_or_default();
+        self.nodes.insert(node, info.into_witness());
+        self
+    }
+
+    /// Whether this member is a witness.
+    #[must_use]
+    pub fn is_witness(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(MemberInfo::is_witness)
+    }
+
+    /// Whether any member is a witness.
+    #[must_use]
+    pub fn has_witnesses(&self) -> bool {
+        self.nodes.values().any(MemberInfo::is_witness)
+    }
+
+    /// The voters that are no witnesses, without the outgoing voters.
+    pub fn full_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.voters.iter().copied().filter(|&voter| !self.is_witness(voter))
+    }
 }
 
 /// Members and what is known of them.
@@ -274,6 +341,14 @@ impl Membership {
             let bytes = info.peer_address.len().max(info.client_address.len());
             if bytes > ADDRESS_BYTES_MAX {
                 return Err(MembershipError::AddressTooLong { node, bytes });
+            }
+            if info.is_witness() && info.priority != Priority::NEVER {
+                return Err(MembershipError::WitnessPriority(node));
+            }
+        }
+        for voters in [&self.voters, &self.outgoing] {
+            if voters.iter().filter(|&&voter| self.is_witness(voter)).count() > voters.len() / 2 {
+                return Err(MembershipError::WitnessMajority);
             }
         }
         if self.voters.iter().all(|&voter| self.priority(voter) == Priority::NEVER) {

@@ -79,6 +79,22 @@ pub enum MembershipRefusal {
     /// The requested configuration is invalid.
     #[error(transparent)]
     Invalid(#[from] MembershipError),
+    /// A member stays a witness or a full member.
+    #[error(
+        "node {0} cannot change between witness and full member; remove it, and add it again with an empty store"
+    )]
+    OtherKind(NodeId),
+    /// The leader would lose its vote, and the witnesses could not bring any remaining full voter up to date.
+    #[error(
+        "node {0} has the only full copy; try again when a full member that stays has caught up"
+    )]
+    LastFullCopy(NodeId),
+    /// The host of the leader permits no witness.
+    #[error(
+        "a witness needs a cluster identity: upgrade all members beyond 0.1.2, and stop allowing a rollback. A shard \
+         cannot have a witness"
+    )]
+    WitnessUnsupported,
 }
 
 #[cfg(test)]

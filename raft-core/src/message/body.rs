@@ -103,7 +103,8 @@ pub struct AppendEntries {
 ///
 /// The data of a snapshot does not pass through the core. A host passes this message to its node
 /// only after it has received and checked the data and made it durable. A snapshot is identified by
-/// its last entry: two snapshots with the same one have the same content.
+/// its last entry: two snapshots with the same one have the same content. A [witness](crate::Config::into_witness) gets
+/// this message without data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct InstallSnapshot {
     /// The last entry that the snapshot covers.

@@ -62,6 +62,13 @@ impl Node {
         self.state.snapshots.usable(self.state.log().terms())
     }
 
+    /// At a leader whose membership has a witness: the full voters that are known to lack nothing but what the witnesses
+    /// keep. If there is only one, the cluster stops without it. Cheap.
+    #[must_use]
+    pub fn full_copies(&self) -> Option<usize> {
+        self.role.as_leader()?.full_copies(&self.state)
+    }
+
     /// Its role; cheap.
     #[must_use]
     pub const fn role(&self) -> RoleKind {

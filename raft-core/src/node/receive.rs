@@ -120,12 +120,21 @@ fn on_pre_vote(role: &mut Role, state: &mut NodeState, from: NodeId, term: Term,
         // term and a shorter log and one with an earlier term and a longer log block each other.
         role.follow_later_term(state, term);
     }
+    // A full voter with the same log can win in place of a witness.
+    let outranks = !protected
+        && !state.is_witness()
+        && state.membership().is_witness(from)
+        && request.last_log == state.log().last()
+        && state.voting().may_campaign();
     // A vote of this node would not become durable while its disk is stalled.
     let granted = !protected
         && !state.storage_is_stalled()
         && request.campaign_term > state.term()
-        && state.voting().may_vote_for(from, request.last_log);
-    if !granted {
+        && state.voting().may_vote_for(from, request.last_log)
+        && !outranks;
+    if outranks {
+        state.candidacy.on_candidate_behind(state.now());
+    } else if !granted {
         on_candidate_refused(role, state, (from, request.last_log), protected, campaigned);
     }
     // A refusal carries this node's term: a sender in an earlier one follows.
@@ -220,6 +229,9 @@ fn on_candidate_refused(
     state.observations.on_refused_candidate(candidate, reason, state.now());
     if matches!(reason, VoteRefusal::LogBehind { .. }) {
         state.candidacy.on_candidate_behind(state.now());
+        if let Role::Follower(follower) = role {
+            follower.on_candidate_behind(state, candidate, last_log);
+        }
     }
     if campaigned {
         role.campaign_soon(state);

@@ -56,6 +56,9 @@ pub(crate) struct Progress {
     pub(crate) declined_at: Option<Timestamp>,
     /// Set once it is no longer a member.
     pub(crate) departure: Option<Departure>,
+    pub(crate) is_witness: bool,
+    /// The last position that was sent to this witness; zero if that may be lost.
+    pub(crate) position: LogIndex,
 }
 
 /// How entries are sent to a follower.
@@ -77,6 +80,7 @@ recorded! {
         first_round, match_index, matched_in, acknowledgement_fell, next_index, mode, last_contact,
         is_silent, round_acknowledged, round_acknowledged_at, heartbeats, fetch_failed,
         behind_snapshot_until, catch_up, withheld_from, declined_at, departure,
+        is_witness since 2 = false, position since 2 = LogIndex::ZERO,
     }
 }
 recorded!(enum ReplicationMode { Probe { outstanding }, Replicate { inflights }, Snapshot(it) });
@@ -103,6 +107,8 @@ impl Progress {
             withheld_from: None,
             declined_at: None,
             departure: None,
+            is_witness: false,
+            position: LogIndex::ZERO,
         }
     }
 

@@ -263,6 +263,9 @@ impl Role {
     }
 
     pub(crate) fn on_propose(&mut self, state: &mut NodeState, proposals: Vec<Proposal>) {
+        if state.is_witness() {
+            return refuse_proposals(state, proposals);
+        }
         if state.restore.is_in_progress() {
             let refusal = state.refusal_while_restoring();
             for Proposal { id, .. } in proposals {
@@ -283,6 +286,9 @@ impl Role {
         requests: Vec<RequestId>,
         consistency: ReadConsistency,
     ) {
+        if state.is_witness() {
+            return state.effects.refuse_all(requests, state.not_leader());
+        }
         if let ReadConsistency::Local { staleness_max } = consistency
             && let Some(staleness) = state.freshness.staleness(state.now())
             && staleness <= staleness_max

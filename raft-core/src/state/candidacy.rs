@@ -1,5 +1,6 @@
 //! Whether this node campaigns without a request.
 
+use super::first_state::is_before_first_leader;
 use super::restore::Restore;
 use super::voting::Voting;
 use crate::membership::Priority;
@@ -59,6 +60,10 @@ impl Candidacy {
 
     /// Whether this node campaigns on request only.
     fn waits_for_request(&self, voting: Voting<'_>) -> bool {
+        if voting.config.is_witness() {
+            // A full member that lacks its own promotion would never ask for a vote.
+            return is_before_first_leader(voting.log, voting.memberships);
+        }
         self.needed_at.is_none() && voting.membership.priority(voting.id()) == Priority::NEVER
     }
 }

@@ -16,6 +16,8 @@ pub(crate) enum CompactionCause {
     Policy,
     /// The host requested it.
     Requested,
+    /// The leader has sent this witness a position.
+    Position,
 }
 
 /// Entries that a follower needs, or a reader at the host ([`Node::retain_log`](crate::Node::retain_log)).
@@ -39,6 +41,8 @@ pub(crate) struct Compaction<'a> {
     pub(super) apply: &'a ApplyQueue,
     /// What readers at the host need.
     pub(super) readers: &'a [Retention],
+    /// Only its leader knows what a witness has to keep.
+    pub(super) is_witness: bool,
 }
 
 impl Compaction<'_> {
@@ -53,6 +57,8 @@ impl Compaction<'_> {
         // A snapshot that is being installed is durable before the state machine has applied it.
         let durable = self.apply.durably_applied().min(self.apply.applied());
         let mut up_to = match cause {
+            CompactionCause::Policy | CompactionCause::Requested if self.is_witness => return None,
+            CompactionCause::Position => durable,
             CompactionCause::Policy => self.target(durable),
             CompactionCause::Requested => durable,
         };
@@ -85,7 +91,7 @@ impl Compaction<'_> {
             let target = self.target(durable);
             self.is_worth_compacting(target).then_some(target)
         };
-        if is_due(applied_index).is_none() {
+        if self.is_witness || is_due(applied_index).is_none() {
             return;
         }
         let durable = self.apply.durably_applied().min(applied_index);
@@ -147,8 +153,12 @@ impl Compaction<'_> {
     }
 
     fn is_worth_compacting(&self, up_to: LogIndex) -> bool {
+        self.is_step(self.log.base().index, up_to)
+    }
+
+    /// Whether the entries after `base` and up to `up_to` are enough for one compaction.
+    pub(crate) fn is_step(&self, base: LogIndex, up_to: LogIndex) -> bool {
         let policy = self.policy;
-        let base = self.log.base().index;
         up_to.distance_from(base) > policy.kept_entries_max / STEP_SHARE
             || self.log.bytes_between(base, up_to) > policy.kept_bytes_max / STEP_SHARE
     }

@@ -16,9 +16,16 @@ pub(crate) fn is_before_first_leader(log: &Log, memberships: &Memberships) -> bo
 ///
 /// The id of a first state does not identify its content: a node that bootstraps again, after the loss of its disk,
 /// has that id with whatever state it was given. So only founders continue after it. Others get a later snapshot.
+///
+/// A witness cannot compare first states, so it must not lead a founder that still has its own. It begins after the first
+/// entry too, unless that entry cannot be committed without it.
 #[inline]
 pub(crate) fn base_for(peer: NodeId, log: &Log, memberships: &Memberships) -> LogIndex {
     let is_founder = || {
+        let current = memberships.current();
+        if current.is_witness(peer) && current.is_quorum(|voter| !current.is_witness(voter)) {
+            return false;
+        }
         let pinned = memberships.current().incarnation(peer);
         memberships.since(FIRST_STATE.index).all(|earlier| {
             earlier.is_voter(peer)

@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::node_state::NodeState;
 use crate::explain::{
     ApplyFinding, ApplyObstacle, CommitFinding, DiskFinding, Finding, LeaderFinding, ReadFinding,
-    SilentNode, VoterSet,
+    SilentNode, VoteRefusal, VoterSet,
 };
 use crate::membership::Participation;
 use crate::quorum::majority_of;
@@ -79,6 +79,10 @@ pub(crate) fn explain_refused_candidate(
         let (candidate, reason) = (refused.candidate, refused.reason);
         let ago = now.since(refused.at);
         findings.push(LeaderFinding::CandidateRefused { candidate, reason, ago }.into());
+        let is_beyond = matches!(reason, VoteRefusal::LogBehind { candidate, .. } if !state.may_continue(candidate));
+        if state.is_witness() && is_beyond {
+            findings.push(LeaderFinding::WitnessCannotHelp { node: candidate }.into());
+        }
     }
 }
 

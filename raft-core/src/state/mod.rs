@@ -43,6 +43,7 @@ mod unanswered;
 mod undecided;
 mod vote_withholding;
 mod voting;
+mod witness;
 
 pub(crate) use compaction::CompactionCause;
 pub use compaction::Retention;

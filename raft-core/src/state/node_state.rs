@@ -40,6 +40,9 @@ use crate::recorded::recorded;
 use crate::recovery::{self, RecoveryError};
 use crate::types::{LogId, LogIndex, NodeId, PersistId, RequestId, Term, Timestamp};
 
+/// A witness reads its entries only when it leads.
+const WITNESS_TAIL_BYTES_MAX: u64 = 1 << 20;
+
 /// The state of a node that does not depend on its role.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeState {
@@ -147,11 +150,27 @@ impl NodeState {
         if self.undecided.deadline().is_some() || !self.unanswered.is_empty() {
             self.end_decided_requests();
         }
-        self.restore_after_reset();
-        self.dispatch_committed();
+        if self.is_witness() {
+            self.skip_committed();
+        } else {
+            self.restore_after_reset();
+            self.dispatch_committed();
+        }
         self.observations.on_step(self.apply.applied(), self.apply.dispatched(), self.now);
         self.log.shrink(self.config().limits.tail_bytes_max);
         core::mem::swap(self.effects.list(), effects);
+    }
+
+    /// A witness has no state machine, so an entry counts as applied once it is committed and durable.
+    #[inline(never)]
+    fn skip_committed(&mut self) {
+        self.snapshots.take_durable_reset(self.persists.durable());
+        let ready = self.ready_to_apply();
+        if ready > self.apply.applied() && !self.snapshots.is_resetting() {
+            self.apply.on_applied(ready);
+            self.apply.on_durably_applied(ready);
+        }
+        self.log.shrink(WITNESS_TAIL_BYTES_MAX);
     }
 
     fn emit_persist(&mut self) -> PersistId {
@@ -218,6 +237,10 @@ impl NodeState {
     #[inline]
     pub(crate) const fn config(&self) -> &Config {
         self.settings.config()
+    }
+
+    pub(crate) const fn is_witness(&self) -> bool {
+        self.config().is_witness()
     }
 
     pub(crate) const fn id(&self) -> NodeId {
@@ -288,7 +311,14 @@ impl NodeState {
     pub(crate) fn compaction(&self) -> Compaction<'_> {
         let Self { log, memberships, apply, .. } = self;
         let readers = &self.snapshots.readers;
-        Compaction { policy: &self.config().compaction, log, memberships, apply, readers }
+        Compaction {
+            policy: &self.config().compaction,
+            log,
+            memberships,
+            apply,
+            readers,
+            is_witness: self.is_witness(),
+        }
     }
 }
 
@@ -380,7 +410,9 @@ impl NodeState {
         self.commit_to(last.index);
         self.apply.on_reset(last.index);
         self.snapshots.on_reset(last);
-        self.restore.begin(last.index, self.now);
+        if !self.is_witness() {
+            self.restore.begin(last.index, self.now);
+        }
         // Requests that wait for later entries would wait for the restore.
         self.end_requests_after(self.apply.dispatched(), self.refusal_while_restoring());
         self.effects.event(Event::SnapshotInstalled { last, replaced, keeps_later_entries });

@@ -118,8 +118,8 @@ impl NodeState {
         Outcome::Unknown { leader: self.other_leader() }
     }
 
-    /// The leader, if it is known and another node.
+    /// The leader, if it is known, another node, and serves clients.
     fn other_leader(&self) -> Option<NodeId> {
-        self.leader().filter(|&leader| leader != self.id())
+        self.leader().filter(|&leader| leader != self.id() && !self.membership().is_witness(leader))
     }
 }

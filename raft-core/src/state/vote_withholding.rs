@@ -53,7 +53,7 @@ impl VoteWithholding {
     }
 
     /// When it ends.
-    pub(super) const fn until(&self) -> Timestamp {
+    pub(crate) const fn until(&self) -> Timestamp {
         self.until
     }
 }

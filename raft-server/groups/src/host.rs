@@ -69,12 +69,34 @@ impl GroupHost {
         start: Start,
         machine: impl StateMachine,
     ) -> Result<NodeHandle, GroupError> {
+        self.create_member(group, start, Some(Box::new(machine))).await
+    }
+
+    /// As [`create`](Self::create), for a [witness](raft_server_node::NodeBuilder::witness). A host may be a witness in some
+    /// groups and a full member in others. [`recover`](Self::recover) opens no state machine for a witness.
+    ///
+    /// # Errors
+    /// Those of `create`.
+    pub async fn create_witness(
+        &self,
+        group: GroupId,
+        start: Start,
+    ) -> Result<NodeHandle, GroupError> {
+        self.create_member(group, start, None).await
+    }
+
+    async fn create_member(
+        &self,
+        group: GroupId,
+        start: Start,
+        machine: Option<Box<dyn StateMachine>>,
+    ) -> Result<NodeHandle, GroupError> {
         let parts = self.parts();
         if start.founders().is_some_and(|founders| !founders.contains(parts.identity.node)) {
             return Err(GroupError::NotAFounder(group));
         }
         let identity = parts.registry.begin_create(group, start.may_return())?;
-        let created = life::create(Arc::clone(parts), identity, start, Box::new(machine));
+        let created = life::create(Arc::clone(parts), identity, start, machine);
         parts.machine.complete(created).await.unwrap_or(Err(GroupError::HostStopped))
     }
 

@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt;
-use raft_core::ports::{SnapshotError, StateMachine, Transport};
+use raft_core::ports::{SnapshotError, SnapshotStore, StateMachine, Transport};
 use raft_core::{Config, GroupId, Identity, Recovered};
-use raft_server_node::hosted::{Hosting, LogOpening};
+use raft_server_node::hosted::{Hosting, LogOpening, mark_witness_store};
 use raft_server_node::{
     BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, Removal,
-    SnapshotOptions, StartError,
+    SnapshotOptions, StartError, is_witness_store,
 };
 use raft_storage::SnapshotStores;
 use tokio::task::coop::unconstrained;
@@ -29,11 +29,12 @@ use crate::unpoisoned::lock;
 pub(crate) type Open =
     Arc<dyn Fn(Identity) -> Result<Box<dyn StateMachine>, BoxError> + Send + Sync>;
 
+/// Without a state machine the member is a witness.
 pub(crate) async fn create(
     parts: Arc<Parts>,
     identity: Identity,
     start: Start,
-    machine: Box<dyn StateMachine>,
+    machine: Option<Box<dyn StateMachine>>,
 ) -> Result<NodeHandle, GroupError> {
     let Identity { group, node, incarnation, .. } = identity;
     let founders = start.founders().map(|founders| founders.voters.clone());
@@ -41,8 +42,16 @@ pub(crate) async fn create(
         check_workers(&parts, group).await?;
         // A creation that has failed may have left its first state.
         with_snapshots(&parts, identity, move |stores| stores.remove(group, incarnation)).await?;
-        start_node(&parts, identity, None, start.configure(Node::builder()).state_machine(machine))
-            .await
+        let snapshots = open_snapshots(&parts, identity).await?;
+        let node = if let Some(machine) = machine {
+            Node::builder().state_machine(machine)
+        } else {
+            // Before the log has the group: after a crash it would be recovered as a full member.
+            let store = Arc::clone(&snapshots);
+            with_snapshots(&parts, identity, move |_| mark_witness_store(&*store)).await?;
+            Node::builder().witness()
+        };
+        start_node(&parts, identity, None, snapshots, start.configure(node)).await
     };
     let started = started.await;
     if started.is_ok() {
@@ -68,10 +77,16 @@ pub(crate) async fn recover(
     let started = async {
         check_workers(&parts, group).await?;
         let recovered = parts.log.recovered(group).await?.ok_or(GroupError::Unknown(group))?;
-        let opened =
-            parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
-        let machine = opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?;
-        start_node(&parts, identity, Some(recovered), Node::builder().state_machine(machine)).await
+        let snapshots = open_snapshots(&parts, identity).await?;
+        let node = if is_witness_store(&*snapshots) {
+            Node::builder().witness()
+        } else {
+            let opened =
+                parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
+            let machine = opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?;
+            Node::builder().state_machine(machine)
+        };
+        start_node(&parts, identity, Some(recovered), snapshots, node).await
     };
     end_start(&parts, identity, started.await).await
 }
@@ -111,11 +126,11 @@ async fn start_node(
     parts: &Arc<Parts>,
     identity: Identity,
     recovered: Option<Recovered>,
+    snapshots: Arc<dyn SnapshotStore>,
     node: NodeBuilder,
 ) -> Result<(NodeHandle, Arc<Slot>), GroupError> {
     let Identity { group, incarnation, .. } = identity;
-    let snapshots =
-        with_snapshots(parts, identity, move |it| it.of_group(group, incarnation)).await?;
+
     let transport = parts.watcher.wires.transport.get().cloned().ok_or(GroupError::HostStopped)?;
     let config = Config::new(identity, lock(&parts.seeds).next_u64(), parts.settings.clone())
         .map_err(StartError::from)?;
@@ -207,6 +222,14 @@ fn notice_stop(parts: &Parts, group: GroupId) {
 pub(crate) async fn check_workers(parts: &Parts, group: GroupId) -> Result<(), GroupError> {
     let have_ended = parts.machine.workers_have_ended(group).await;
     have_ended.then_some(()).ok_or(GroupError::StillInCall(group))
+}
+
+async fn open_snapshots(
+    parts: &Parts,
+    identity: Identity,
+) -> Result<Arc<dyn SnapshotStore>, GroupError> {
+    with_snapshots(parts, identity, move |it| it.of_group(identity.group, identity.incarnation))
+        .await
 }
 
 pub(crate) async fn with_snapshots<T: Send + 'static>(

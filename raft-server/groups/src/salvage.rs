@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use raft_core::Identity;
 use raft_core::ports::StateMachine;
-use raft_server_node::{BoxError, CapturedState, NodeThread, Survivor};
+use raft_server_node::{
+    BoxError, CapturedState, NodeThread, SnapshotRequestError, Survivor, is_witness_store,
+};
 
 use crate::error::GroupError;
 use crate::life::{check_workers, with_snapshots};
@@ -30,6 +32,9 @@ pub(crate) async fn salvage<M: StateMachine>(
         let reader = parts.log.reader(group).await?;
         let snapshots =
             with_snapshots(&parts, identity, move |it| it.of_group(group, incarnation)).await?;
+        if is_witness_store(&*snapshots) {
+            return Err(GroupError::Salvage(SnapshotRequestError::Witness.into()));
+        }
         let salvage = move || {
             let machine = open(identity).map_err(GroupError::Open)?;
             Ok(Survivor::hosted(recovered, reader, snapshots).salvage(machine, scratch)?)

@@ -2,7 +2,7 @@
 
 use raft_core::ports::{LogReset, LogStore};
 use raft_core::{
-    HardState, LogId, Membership, NodeId, Persist, Recovered, RecoveryError, Term, TermRuns,
+    Config, HardState, LogId, Membership, Persist, Recovered, RecoveryError, Term, TermRuns,
 };
 use tokio::sync::oneshot;
 
@@ -28,6 +28,8 @@ pub(crate) struct Bootstrap {
     reads_clock: bool,
     /// Without a first state: the entry that the state machine has applied, and after which the log begins.
     base: LogId,
+    /// Whether the founders name this node as a witness, if it runs as the other kind.
+    other_kind: Option<bool>,
 }
 
 /// The thread of the log asks that of the state machine to install the first state.
@@ -48,6 +50,7 @@ impl Bootstrap {
             term_floor: None,
             reads_clock,
             base: LogId::ORIGIN,
+            other_kind: None,
         }
     }
 
@@ -60,6 +63,7 @@ impl Bootstrap {
             term_floor: None,
             reads_clock: false,
             base,
+            other_kind: None,
         }
     }
 
@@ -71,13 +75,22 @@ impl Bootstrap {
     }
 
     /// The same for this node, if it is valid there.
-    pub(crate) fn at(self, node: NodeId, is_simulated: bool) -> Result<Self, StartError> {
+    pub(crate) fn at(mut self, config: &Config, is_simulated: bool) -> Result<Self, StartError> {
+        let node = config.identity().node;
         self.membership.check().map_err(RecoveryError::from)?;
         if self.is_explicit() && self.base == LogId::ORIGIN && !self.membership.contains(node) {
             return Err(StartError::NotAFounder(node));
         }
         if let Some(term) = self.term_floor.filter(|&term| term > TERM_FLOOR_MAX) {
             return Err(StartError::TermFloor(term));
+        }
+        let is_witness = self.membership.is_witness(node);
+        // A later member with the id of a founder may be of the other kind.
+        self.other_kind = (self.membership.contains(node) && is_witness != config.is_witness())
+            .then_some(is_witness);
+        if config.is_witness() && self.first_state.take().is_some() {
+            self.base = LogId::FIRST_STATE;
+            self.known_term = self.known_term.max(self.base.term);
         }
         Ok(Self { reads_clock: self.reads_clock && !is_simulated, ..self })
     }
@@ -148,6 +161,9 @@ pub(crate) async fn prepare(
     };
     if is_repeated && !bootstrap.has_written(&recovered) {
         return Err(StartError::NotEmpty);
+    }
+    if let Some(is_witness) = bootstrap.other_kind {
+        return Err(StartError::OtherKind { is_witness });
     }
     let term = bootstrap.term();
     let Bootstrap { membership, first_state, base, .. } = bootstrap;

@@ -36,6 +36,7 @@ use crate::snapshots::SnapshotOptions;
 use crate::start::{LogSource, StartTransport, Starter};
 use crate::threads::digests::DigestSchedule;
 use crate::threads::worker::EndTime;
+use crate::witness::NoState;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::builder";
@@ -149,6 +150,7 @@ pub struct NodeBuilder {
     queues: QueueLimits,
     recording: Option<RecordingOptions>,
     state_machine: Option<Box<dyn StateMachine>>,
+    is_witness: bool,
     log: Option<LogSource>,
     schedule: Option<StartSchedule>,
     worker: Option<Box<dyn FnOnce(HostedDriver) + Send>>,
@@ -281,6 +283,17 @@ impl NodeBuilder {
         self
     }
 
+    /// Makes the node a *witness*, in place of a state machine. It votes and stores the recent log, and refuses commands, reads
+    /// and backups. The cluster must know it as one: see [`NodeHandle::add_witness`] and [`Membership::with_witness`].
+    ///
+    /// It needs a [snapshot store](Self::snapshots), which only records its kind. With the stores of the other kind, a start
+    /// fails with [`StartError::OtherKind`].
+    #[must_use]
+    pub const fn witness(mut self) -> Self {
+        self.is_witness = true;
+        self
+    }
+
     /// The log store. Required. It is called on its own thread, unless it [never blocks](LogStore::never_blocks), and
     /// dropped there.
     #[must_use]
@@ -381,13 +394,13 @@ impl NodeBuilder {
     ///
     /// # Panics
     /// Outside of a Tokio runtime, and on one without timers.
-    pub async fn start(self) -> Result<NodeHandle, StartError> {
-        let config = self.config.ok_or(StartError::Missing("a config"))??;
+    pub async fn start(mut self) -> Result<NodeHandle, StartError> {
+        let config = self.take_config()?;
         let log = self.log.ok_or(StartError::Missing("a log store"))?;
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;
         let (node, is_simulated) = (config.identity().node, self.host.is_simulated());
-        let bootstrap = self.bootstrap.map(|it| it.at(node, is_simulated)).transpose()?;
+        let bootstrap = self.bootstrap.map(|it| it.at(&config, is_simulated)).transpose()?;
         self.life.check()?;
         Clock::check(&config)?;
         let span = span_of(config.identity(), &self.host);
@@ -400,7 +413,7 @@ impl NodeBuilder {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
-            let life = starter.create_life(self.life, &core);
+            let life = starter.create_life(self.life, &core)?;
             let transport =
                 starter.start_transport(transport, &config, fingerprint, life.porter())?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {
@@ -448,6 +461,22 @@ impl NodeBuilder {
         Box::new(driver.scheduled_by(self.schedule)).start(self.worker, span);
         handle.follow_agreement();
         Ok(handle)
+    }
+
+    /// The configuration with the kind of the node. A witness gets what stands in for its state machine.
+    fn take_config(&mut self) -> Result<Config, StartError> {
+        let config = self.config.take().ok_or(StartError::Missing("a config"))??;
+        if !self.is_witness && !config.is_witness() {
+            return Ok(config);
+        }
+        if self.state_machine.replace(Box::new(NoState)).is_some() {
+            return Err(StartError::Missing("a state machine or `witness()`, but not both,"));
+        }
+        self.snapshots
+            .as_ref()
+            .ok_or(StartError::Missing("a snapshot store to record its kind"))?;
+        self.life.supports.clear();
+        Ok(config.into_witness())
     }
 }
 

@@ -343,6 +343,21 @@ pub enum StartError {
         /// The message of the panic.
         message: String,
     },
+    /// A witness is started as a full member, or the reverse. Its data is unchanged.
+    #[error(
+        "by its data or its founders this node is a {}: start it as that. To change its kind, remove the member, and add it \
+         again with empty stores",
+        if *is_witness { "witness" } else { "full member" }
+    )]
+    OtherKind {
+        /// The kind that the data or the founders have.
+        is_witness: bool,
+    },
+    /// The node [allows a rollback](crate::NodeBuilder::allow_rollback), and is a witness or a founder with one.
+    #[error(
+        "release 0.1.2 knows no witnesses, so this cluster cannot return to it: do not allow a rollback"
+    )]
+    WitnessWithRollback,
 }
 
 /// Why a node stopped. A stopped node sends nothing, acknowledges nothing and has no threads.

@@ -116,6 +116,7 @@ mod term_floor;
 mod threads;
 pub mod typed;
 mod volume;
+mod witness;
 
 pub use backup::error::BackupError;
 pub use backup::file::BackupWriter;
@@ -160,3 +161,4 @@ pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};
 pub use volume::Volume;
+pub use witness::is_witness_store;

@@ -43,6 +43,7 @@ use crate::snapshots::Snapshots;
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) is_simulated: bool,
+    pub(crate) is_witness: bool,
     pub(crate) managed: Option<Arc<ManagedView>>,
     /// `None` in a node that does not record.
     pub(crate) recordings: Option<Arc<Keeper>>,
@@ -99,6 +100,7 @@ pub(crate) struct PublishedStatus {
     pub(crate) explanation: Explanation,
     pub(crate) leader_in_contact: Option<NodeId>,
     pub(crate) heartbeat_rounds: Option<(Round, Round)>,
+    pub(crate) full_copies: Option<usize>,
     pub(crate) at: Instant,
 }
 
@@ -125,6 +127,7 @@ impl Shared {
         Self {
             identity,
             is_simulated: false,
+            is_witness: core.config().is_witness(),
             managed: None,
             recordings: None,
             mailbox,
@@ -222,7 +225,7 @@ impl Shared {
         let is_leading =
             leadership.role == RoleKind::Leader && core.term_at(applied) == Some(leadership.term);
         publish(&self.applied, applied);
-        publish(&self.leading, is_leading.then_some(leadership.term));
+        publish(&self.leading, (is_leading && !self.is_witness).then_some(leadership.term));
         publish(&self.leadership, leadership);
     }
 
@@ -245,9 +248,10 @@ impl Shared {
         let refused = |conflict: Conflict| RefusedBy {
             refusal: match conflict {
                 Conflict::EarlierRelease | Conflict::Unsupported(_) => PeerRefusal::Version,
-                Conflict::OtherHistory(_) | Conflict::OtherOrigin | Conflict::RefusedByPeer => {
-                    PeerRefusal::OtherHistory
-                }
+                Conflict::OtherHistory(_)
+                | Conflict::OtherOrigin
+                | Conflict::OtherKind
+                | Conflict::RefusedByPeer => PeerRefusal::OtherHistory,
             },
             reason: conflict.to_string(),
         };
@@ -296,6 +300,7 @@ impl PublishedStatus {
             explanation: core.explain(now),
             leader_in_contact: core.leader_in_contact(),
             heartbeat_rounds: core.heartbeat_rounds(),
+            full_copies: core.full_copies(),
             at: Instant::now(),
         }
     }

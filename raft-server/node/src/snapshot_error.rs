@@ -25,6 +25,9 @@ pub enum SnapshotRequestError {
          use another member"
     )]
     NoData,
+    /// The node is a witness. Its leader decides what its log keeps.
+    #[error("this node is a witness, and has no state: use a full member")]
+    Witness,
 }
 
 /// Why the state machine was not restored. The snapshot is kept: a restart restores it again.

@@ -2,8 +2,13 @@
 
 use std::sync::Arc;
 
-use raft_core::ports::{BootstrapFingerprint, Inbox, LogReader, LogStore, StateMachine, Transport};
-use raft_core::{CompactionPolicy, Config, HardState, LogId, LogIndex, Recovered, TermRuns};
+use raft_core::ports::{
+    BootstrapFingerprint, Inbox, LogReader, LogStore, SnapshotStore, StateMachine, StorageFailure,
+    Transport,
+};
+use raft_core::{
+    CompactionPolicy, Config, HardState, Identity, LogId, LogIndex, Recovered, TermRuns,
+};
 use tokio::sync::oneshot;
 
 use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
@@ -29,6 +34,7 @@ use crate::threads::snapshot_writer;
 use crate::threads::work_queue::WorkQueue;
 use crate::threads::worker::{EndTime, Worker};
 use crate::threads::{Threads, log_reader};
+use crate::witness::{is_witness_by_log, is_witness_store, mark_witness_store};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::start";
@@ -63,6 +69,10 @@ pub(crate) struct Starter {
     pub(crate) refusals: Arc<PeerRefusals>,
     /// `None` in a node without a snapshot store.
     pub(crate) snapshots: Option<Arc<Snapshots>>,
+    /// That of a witness, which runs like a node without a snapshot store.
+    witness_store: Option<Arc<dyn SnapshotStore>>,
+    has_witness_marker: bool,
+    identity: Identity,
     compaction: CompactionPolicy,
     pub(crate) end_time: Arc<EndTime>,
 }
@@ -85,7 +95,9 @@ impl Starter {
     ) -> Self {
         let mailbox = Arc::new(Mailbox::new(queues));
         let counters = Arc::<Counters>::default();
+        let store = snapshots.as_ref().map(|options| Arc::clone(&options.store));
         let snapshots = snapshots
+            .filter(|_| !config.is_witness())
             .map(|options| Snapshots::new(options, Arc::clone(&mailbox), Arc::clone(&counters)));
         Self {
             host,
@@ -94,6 +106,9 @@ impl Starter {
             counters,
             refusals: Arc::default(),
             snapshots: snapshots.map(Arc::new),
+            has_witness_marker: store.as_deref().is_some_and(is_witness_store),
+            witness_store: store.filter(|_| config.is_witness()),
+            identity: config.identity(),
             compaction: config.compaction,
             end_time: Arc::new(end_time),
         }
@@ -109,6 +124,7 @@ impl Starter {
         state_machine: Box<dyn StateMachine>,
         digests: DigestSchedule,
     ) -> Result<(Threads, Opened), StartError> {
+        self.check_kind(&Recovered::default())?;
         let is_new_group =
             matches!(&log, LogSource::Shared(it) if bootstrap::is_empty(&it.recovered));
         let (request, first_state) = oneshot::channel();
@@ -120,6 +136,7 @@ impl Starter {
             self.start_applier(state_machine, digests, first_state)?;
         let opened = async {
             let (recovered, reader) = recovered.await?;
+            self.check_kind(&recovered)?;
             // The receiver is dropped by a thread that has failed, which reports the failure.
             let _ = terms.send(recovered.terms.clone());
             let position = opened(position.await)?;
@@ -144,6 +161,18 @@ impl Starter {
         }
     }
 
+    /// Data without a sign of a witness is that of a full member.
+    fn check_kind(&self, log: &Recovered) -> Result<(), StartError> {
+        let by_log = is_witness_by_log(log, self.identity)
+            .or_else(|| (log.terms.last() != LogId::ORIGIN).then_some(false));
+        match self.has_witness_marker.then_some(true).or(by_log) {
+            Some(is_witness) if is_witness != self.witness_store.is_some() => {
+                Err(StartError::OtherKind { is_witness })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Creates the core. Its first inputs report the applied index of the state machine, and what is
     /// durable outside of the log.
     pub(crate) fn create_core(
@@ -163,10 +192,19 @@ impl Starter {
         Ok(core)
     }
 
-    pub(crate) fn create_life(&self, options: LifeOptions, core: &raft_core::Node) -> Box<Life> {
+    pub(crate) fn create_life(
+        &self,
+        options: LifeOptions,
+        core: &raft_core::Node,
+    ) -> Result<Box<Life>, StartError> {
+        let has_witness = core.config().is_witness() || core.membership().has_witnesses();
+        // Once the log has a record, the option has no effect.
+        if options.allows_rollback && has_witness && !core.membership().has_record() {
+            return Err(StartError::WitnessWithRollback);
+        }
         let snapshots = self.snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
         let begins_history = self.host.simulation().is_none_or(|host| host.has_history());
-        Box::new(Life::new(options, core, &snapshots, begins_history))
+        Ok(Box::new(Life::new(options, core, &snapshots, begins_history)))
     }
 
     fn report(&self, position: &Position) {
@@ -255,6 +293,7 @@ impl Starter {
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
         let shared_flush = self.host.pool.as_ref().and_then(|pool| pool.shared_flush());
         let (snapshots, compaction) = (self.snapshots.clone(), self.compaction);
+        let witness_store = self.witness_store.clone();
         let worker =
             self.start_worker(NodeThread::Apply, move |queue: Arc<WorkQueue<_>>| async move {
                 // A leader may have replaced the first state, so the state machine gets that in the store.
@@ -273,6 +312,14 @@ impl Starter {
                 // Without the log the start has failed or was cancelled.
                 let Ok(terms) = terms.await else { return };
                 let position = applied.map_err(StartError::from).and_then(|applied| {
+                    if let Some(store) = witness_store {
+                        mark_witness_store(&*store).map_err(StorageFailure::of)?;
+                        return Ok(Position {
+                            applied: terms.base(),
+                            durable: LogIndex::ZERO,
+                            snapshot: None,
+                        });
+                    }
                     let held = snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
                     let is_held = held.iter().any(|held| held.last == LogId::FIRST_STATE);
                     let is_restored = is_doubtful && is_held && terms.base() == LogId::FIRST_STATE;

@@ -154,6 +154,26 @@ impl Follower {
         self.election_deadline = self.election_deadline.min(early);
     }
 
+    /// A candidate lacks entries that this node has. A witness that is a quorum with it campaigns at once, to send it those
+    /// entries. If the witness has dropped them, it leaves the election to the member that has them.
+    pub(crate) fn on_candidate_behind(
+        &mut self,
+        state: &mut NodeState,
+        candidate: NodeId,
+        last_log: LogId,
+    ) {
+        if !state.is_witness()
+            || !state.membership().is_quorum(|voter| voter == candidate || voter == state.id())
+        {
+            return;
+        }
+        if state.may_continue(last_log) {
+            self.campaign_at(state.now().max(state.vote_withholding.until()));
+        } else {
+            self.restart_timer(state);
+        }
+    }
+
     /// The connection to a peer was lost. If it is the leader, the node does not wait for an election
     /// timeout: a pre-vote disturbs no leader that others have contact with.
     pub(crate) fn on_peer_unreachable(&mut self, state: &mut NodeState, peer: NodeId) {
@@ -347,7 +367,11 @@ fn install_snapshot(
         if state.log().term_at(last.index).is_some_and(|term| term != last.term) {
             return Err(MessageRefusal::ConflictsWithCommitted);
         }
-        state.effects.event(Event::SnapshotDiscarded { last });
+        if state.is_witness() {
+            state.trim_to(last.index);
+        } else {
+            state.effects.event(Event::SnapshotDiscarded { last });
+        }
         // Committed entries are in the leader's log, so that the logs agree up to here.
         let match_index = commit.min(state.log().persisted());
         let outcome = AppendOutcome::Matched { match_index };

@@ -94,6 +94,7 @@ impl MembershipChanges {
         check_version(state, request.if_version)?;
         let target =
             requested_configuration(state, &request.change).map_err(Refusal::Membership)?;
+        check_full_copy(state, replication, &target).map_err(Refusal::Membership)?;
         if let MembershipChange::Promote { node, when } = request.change
             && !replication.is_caught_up(state, node)
         {
@@ -154,6 +155,9 @@ impl MembershipChanges {
     /// Checks that a change may begin now. The caller has checked that no transfer is in progress.
     fn check_idle(&self, state: &NodeState) -> Result<(), Refusal> {
         if !commit::has_committed_in_term(state) {
+            return Err(Refusal::NotReady);
+        }
+        if state.is_witness() {
             return Err(Refusal::NotReady);
         }
         // A committed joint configuration has been left by now: the last condition is a safeguard.
@@ -315,6 +319,25 @@ fn check_version(state: &NodeState, expected: Option<LogIndex>) -> Result<(), Re
         }
         None => Ok(()),
     }
+}
+
+/// A leader gives up its vote only if a witness could bring a remaining full voter up to date: after a crash, a witness with
+/// the new configuration would not elect this node again. Positions of earlier leaders are before this term.
+fn check_full_copy(
+    state: &NodeState,
+    replication: &Replication,
+    target: &Membership,
+) -> Result<(), MembershipRefusal> {
+    let is_copy = |voter| {
+        voter == state.id()
+            || replication.is_covered(state, voter)
+                && state.log().term_at(replication.match_index(voter)) == Some(state.term())
+    };
+    let has_witnesses = target.has_witnesses() || state.membership().has_witnesses();
+    if has_witnesses && !target.full_voters().any(is_copy) {
+        return Err(MembershipRefusal::LastFullCopy(state.id()));
+    }
+    Ok(())
 }
 
 /// The configuration with which a change ends. Those on the way to it are valid, too.

@@ -49,6 +49,9 @@ impl Preference {
     ) -> Option<LeaderFinding> {
         let membership = state.membership();
         let own = membership.priority(state.id());
+        if state.is_witness() {
+            return None;
+        }
         let preferred = preferred(state, replication);
         let to = preferred.or_else(|| {
             let higher =
@@ -86,6 +89,7 @@ fn preferred(state: &NodeState, replication: &Replication) -> Option<NodeId> {
     let is_restoring = state.restore.is_in_progress();
     let voters = membership.voters.iter().copied().filter(|&voter| {
         (membership.priority(voter) > own || (is_restoring && voter != state.id()))
+            && !membership.is_witness(voter)
             && replication.is_caught_up(state, voter)
             && replication.has_recent_contact_with(state, voter)
     });

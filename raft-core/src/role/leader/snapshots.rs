@@ -28,6 +28,10 @@ pub(super) fn replicate_by_snapshot(
         progress.begin_snapshot();
     }
     let ReplicationMode::Snapshot(snapshot) = &mut progress.mode else { return false };
+    if progress.is_witness || state.is_witness() {
+        // A witness gets a position instead, and has no snapshot to send.
+        return true;
+    }
     if state.is_recent(progress.last_contact)
         && snapshot.is_due(state.now())
         && let Some(last) = send_snapshot(state, peer, round)
@@ -55,6 +59,7 @@ fn send_snapshot(state: &mut NodeState, to: NodeId, round: Round) -> Option<LogI
 /// The follower responds again after an election timeout without a response. The next
 /// attempt is made at once: the earlier ones failed because it did not respond.
 pub(super) fn on_contact_regained(progress: &mut Progress) {
+    progress.position = LogIndex::ZERO;
     if let ReplicationMode::Snapshot(snapshot) = &mut progress.mode {
         snapshot.end_pause();
     }
@@ -105,6 +110,9 @@ pub(in crate::role::leader) fn retention_for(
     state: &NodeState,
     progress: &Progress,
 ) -> Option<Retention> {
+    if progress.is_witness {
+        return None;
+    }
     let after = match &progress.mode {
         ReplicationMode::Probe { .. } | ReplicationMode::Replicate { .. } => {
             if progress.behind_snapshot_until.is_none() {

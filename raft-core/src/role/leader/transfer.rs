@@ -167,7 +167,7 @@ fn select_target(
 ) -> Result<NodeId, Refusal> {
     let voters = &state.membership().voters;
     if let Some(node) = requested
-        && (node == state.id() || !voters.contains(&node))
+        && (node == state.id() || !voters.contains(&node) || state.membership().is_witness(node))
     {
         return Err(Refusal::InvalidTarget { node });
     }
@@ -175,6 +175,7 @@ fn select_target(
         let is_wanted = requested.is_none_or(|node| node == voter);
         is_wanted
             && voter != state.id()
+            && !state.membership().is_witness(voter)
             && replication.has_recent_contact_with(state, voter)
             && !replication.has_declined(state, voter)
     });

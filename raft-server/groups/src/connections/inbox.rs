@@ -134,7 +134,7 @@ impl HostInbox {
         let is_admitted = is_admitted || may_lead(watcher, &slot, message.from);
         let Some(inbox) = slot.inbox.get() else { return };
         let is_from_leader = matches!(message.body(), Body::AppendEntries(_))
-            || Occasion::of(&message) == Some(Occasion::Leading);
+            || matches!(Occasion::of(&message), Some(Occasion::Leading | Occasion::LeadingWitness));
         if !is_admitted && is_from_leader {
             // A member that has missed the addition of its leader accepts outsiders after a time without one.
             slot.signal(Signal::Wake);
@@ -160,8 +160,9 @@ impl HostInbox {
                 watcher.with(|watch| watch.on_note(from, note));
             }
             Note::Liveness => watcher.liveness.on_stated(from),
-            Note::Offer(group, point, incarnation) if watcher.liveness.is_enabled => {
-                watcher.on_offer(AbsentMember { group, leader: from, incarnation }, point)
+            Note::Offer(group, point, incarnation, is_witness) if watcher.liveness.is_enabled => {
+                watcher
+                    .on_offer(AbsentMember { group, leader: from, incarnation, is_witness }, point)
             }
             Note::Offer(..) => {}
             Note::Absent(group, point) => {

@@ -35,8 +35,8 @@ pub(crate) enum Note {
     Refused(GroupId, PeerRefusal),
     /// The sender supports leaderships and answers markers. It precedes each beacon.
     Liveness,
-    /// The sender leads this group, and asks the member with this incarnation for its support.
-    Offer(GroupId, SleepPoint, Option<Incarnation>),
+    /// The sender leads this group, and asks the member with this incarnation for its support. True for a witness.
+    Offer(GroupId, SleepPoint, Option<Incarnation>, bool),
     /// The sender does not run the member that this offer names.
     Absent(GroupId, SleepPoint),
     /// The marker with this position has arrived.

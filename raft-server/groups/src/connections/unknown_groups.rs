@@ -31,6 +31,8 @@ pub struct UnknownGroup {
     pub is_from_leader: bool,
     /// Whether this host has destroyed a member of the group. Messages that name that member are not reported.
     pub was_destroyed: bool,
+    /// Whether the leader expects a [witness](crate::GroupHost::create_witness) on this host.
+    pub is_witness: bool,
 }
 
 /// A member that a leader expects on this host. The leader sends it nothing while the group is idle.
@@ -39,6 +41,7 @@ pub(crate) struct AbsentMember {
     pub(super) group: GroupId,
     pub(super) leader: NodeId,
     pub(super) incarnation: Option<Incarnation>,
+    pub(super) is_witness: bool,
 }
 
 pub(crate) type UnknownGroupCallback = Arc<dyn Fn(UnknownGroup) + Send + Sync>;
@@ -89,16 +92,18 @@ impl UnknownGroups {
             .into_iter()
             .filter_map(|((group, is_from_leader), from)| is_from_leader.then_some((group, from)));
         let mut led: BTreeMap<_, _> = led.collect();
-        let unreported =
-            absent.into_iter().filter_map(|AbsentMember { group, leader, incarnation }| {
+        let unreported = absent.into_iter().filter_map(
+            |AbsentMember { group, leader, incarnation, is_witness }| {
                 let was_destroyed = self.was_destroyed(group, incarnation)?;
                 led.insert(group, leader).is_none().then_some(UnknownGroup {
                     group,
                     from: leader,
                     is_from_leader: true,
                     was_destroyed,
+                    is_witness,
                 })
-            });
+            },
+        );
         let unreported: Vec<_> = unreported.collect();
         *lock(&self.with_leaders) = led;
         unreported.into_iter().for_each(|unknown| self.report(unknown));
@@ -125,7 +130,7 @@ impl UnknownGroups {
         let Some(was_destroyed) = self.was_destroyed(group, to_incarnation) else { return };
         let is_from_leader = match Occasion::of(message) {
             Some(Occasion::Other) => return,
-            Some(occasion) => occasion == Occasion::Leading,
+            Some(occasion) => occasion != Occasion::Campaign,
             None => matches!(message.body(), Body::AppendEntries(_) | Body::InstallSnapshot(_)),
         };
         let is_new = {
@@ -133,7 +138,8 @@ impl UnknownGroups {
             reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader), from).is_none()
         };
         if is_new {
-            self.report(UnknownGroup { group, from, is_from_leader, was_destroyed });
+            let is_witness = Occasion::of(message) == Some(Occasion::LeadingWitness);
+            self.report(UnknownGroup { group, from, is_from_leader, was_destroyed, is_witness });
         }
     }
 

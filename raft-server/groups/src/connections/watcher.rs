@@ -193,7 +193,7 @@ impl Watcher {
     /// Passes an offer to its member. The host accepts it for a member that it does not run, so the digests agree and the
     /// leader can rest.
     pub(super) fn on_offer(&self, named: AbsentMember, point: SleepPoint) {
-        let AbsentMember { group, leader, incarnation } = named;
+        let AbsentMember { group, leader, incarnation, .. } = named;
         let mut absent = lock(&self.absent);
         if let Some(slot) = self
             .slots

@@ -53,6 +53,19 @@ impl HostReport {
         ] {
             page.gauge(&format!("raft_host_{name}"), help, value as u64)?;
         }
+        if self.members().any(|it| it.is_witness || it.full_copies.is_some()) {
+            page.gauge(
+                "raft_host_groups_witness",
+                "Members that are witnesses",
+                count(|it| it.is_witness) as u64,
+            )?;
+            let at_risk = count(|it| it.full_copies.is_some_and(|copies| copies < 2)) as u64;
+            page.gauge(
+                "raft_host_groups_one_full_copy",
+                "Leaders with a witness and one full copy",
+                at_risk,
+            )?;
+        }
         let lag = self.members().map(|it| it.apply_lag_entries).max().unwrap_or(0);
         let help = "Most committed entries that one member has not applied";
         page.gauge("raft_host_apply_lag_entries_max", help, lag)?;

@@ -67,6 +67,10 @@ pub struct MemberReport {
     pub apply_lag_entries: u64,
     /// At a leader: the entries that the slowest follower has not acknowledged in this term.
     pub follower_lag_entries: Option<u64>,
+    /// Whether it is a witness.
+    pub is_witness: bool,
+    /// At a leader of a group with a witness: its [full copies](raft_core::Node::full_copies).
+    pub full_copies: Option<usize>,
 }
 
 impl HostReport {

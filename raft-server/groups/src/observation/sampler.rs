@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_core::{LogIndex, Node, Status};
+use raft_core::{LogIndex, Node};
 use tokio::sync::oneshot;
 
 use crate::unpoisoned::lock;
@@ -30,6 +30,7 @@ pub(crate) struct Sample {
     pub(crate) log_bytes: u64,
     pub(crate) apply_lag_entries: u64,
     pub(crate) follower_lag_entries: Option<u64>,
+    pub(crate) full_copies: Option<usize>,
 }
 
 impl Sampler {
@@ -40,7 +41,7 @@ impl Sampler {
         }
         let mut state = lock(&self.state);
         let state = state.get_or_insert_default();
-        state.sample = Sample::of(&core.status());
+        state.sample = Sample::of(core);
         self.is_requested.store(false, Ordering::Release);
         self.is_current.store(true, Ordering::Release);
         if let Some(waiting) = state.waiting.take() {
@@ -66,12 +67,14 @@ impl Sampler {
 }
 
 impl Sample {
-    fn of(status: &Status) -> Self {
+    fn of(core: &Node) -> Self {
+        let status = core.status();
         let lag = |ahead: LogIndex, behind: LogIndex| ahead.get().saturating_sub(behind.get());
         let followers = status.progress.values().filter(|it| !it.is_removed);
         Self {
             commit_index: status.commit_index,
             log_bytes: status.log_bytes,
+            full_copies: core.full_copies(),
             apply_lag_entries: lag(status.commit_index_seen, status.applied_index),
             follower_lag_entries: followers
                 .map(|it| lag(status.last_log.index, it.match_index))

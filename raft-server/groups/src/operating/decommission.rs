@@ -87,7 +87,11 @@ impl Decommission {
         if !voters.contains(&self.host) || self.voters_min.is_some_and(|it| voters.len() > it) {
             return Ok(None);
         }
-        let candidates = Membership::of_voters(self.replacements.difference(voters).copied());
+        let is_witness = membership.is_witness(self.host);
+        let fits =
+            |&it: &NodeId| !membership.contains(it) || membership.is_witness(it) == is_witness;
+        let candidates =
+            Membership::of_voters(self.replacements.difference(voters).copied().filter(fits));
         let learner = first_voter(group, &candidates, |it| membership.contains(it));
         let node = learner.or_else(|| first_voter(group, &candidates, takes_members));
         node.map(Some).ok_or(Obstacle::Lasting(NO_REPLACEMENT))
@@ -110,6 +114,7 @@ impl GroupHost {
     ///
     /// A replacement catches up before the old member is removed. Its host must [join](crate::Start::join) an ordinary group
     /// when it is [told of it](Self::on_unknown_group). A shard [moves](crate::shards::Shards::move_member) its member.
+    /// A witness is replaced by a witness.
     ///
     /// # Errors
     /// The groups that remain after `time_max`, or that cannot move. The work stops then, or when the future is dropped,
@@ -229,7 +234,10 @@ impl GroupHost {
                     return member.propose_within(begin, time_max).await.map(drop).map_err(waiting);
                 }
                 (Some(node), None) if !membership.contains(node) => {
-                    MembershipChange::AddLearner { node, info: MemberInfo::default() }
+                    let witness = membership
+                        .is_witness(plan.host)
+                        .then(|| MemberInfo::default().into_witness());
+                    MembershipChange::AddLearner { node, info: witness.unwrap_or_default() }
                 }
                 (Some(node), None) if self.has_caught_up(member, node, committed, round) => {
                     plan.exchange(membership, node)

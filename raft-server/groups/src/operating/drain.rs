@@ -58,8 +58,12 @@ impl GroupHost {
     fn led(&self) -> BTreeMap<GroupId, String> {
         let mut members = self.parts().running();
         members.retain(|it| matches!(it.leadership().role, RoleKind::Leader | RoleKind::Candidate));
-        let reason = |member: &NodeHandle| match member.committed_membership().voters.len() {
+        let reason = |member: &NodeHandle| match member.committed_membership().full_voters().count()
+        {
             _ if !self.parts().is_draining() => "the host was resumed",
+            1 if member.committed_membership().has_witnesses() => {
+                "this host is the only full voter, so add another one"
+            }
             1 => "this host is the only voter, so add another one",
             _ => {
                 "no other voter has taken over yet, so check whether they are down, lagging or draining"

@@ -84,5 +84,7 @@ async fn member_report(
         log_bytes: sample.log_bytes,
         apply_lag_entries: sample.apply_lag_entries,
         follower_lag_entries: sample.follower_lag_entries,
+        is_witness: handle.is_witness(),
+        full_copies: sample.full_copies,
     })
 }

@@ -89,7 +89,8 @@ impl Support {
         let (own, membership, away) = (self.own(), Arc::clone(core.membership()), self.away(core));
         let mut present = Vec::from_iter(membership.members());
         present.retain(|member| *member != own && !away.contains(member));
-        let is_possible = self.watcher.liveness.is_shared_with(&present);
+        let is_possible =
+            self.watcher.liveness.is_shared_with(&present) && !core.config().is_witness();
         if !is_possible || !membership.is_quorum(|voter| !away.contains(&voter)) {
             self.release(true);
             return if is_possible { Offered::Later } else { Offered::Never };
@@ -207,8 +208,12 @@ impl Support {
             return;
         };
         for &member in &offer.unheard {
-            let note =
-                Note::Offer(self.slot.identity.group, *point, membership.incarnation(member));
+            let note = Note::Offer(
+                self.slot.identity.group,
+                *point,
+                membership.incarnation(member),
+                membership.is_witness(member),
+            );
             // A follower without the offer requests a pre-vote, which leads to another one.
             let _ = self.watcher.wires.send_note(member, &note);
         }

@@ -106,6 +106,11 @@ impl Shards {
     ) -> Result<(), ShardError> {
         let (local, founders) = (Arc::clone(&self.local), founders.without_record());
         founders.check().map_err(|error| ShardError::Invalid(error.to_string()))?;
+        if founders.has_witnesses() {
+            return Err(ShardError::Invalid(
+                "a shard cannot have a witness: use full members".to_owned(),
+            ));
+        }
         if !founders.contains(local.node()) {
             return Err(GroupError::NotAFounder(group).into());
         }

@@ -119,7 +119,7 @@ async fn create(local: &Arc<Local>, record: Record) -> Result<(), ShardError> {
         Start::create(child_start(shard.since, membership))
     };
     let identity = local.parts.registry.begin_create_as(group, incarnation)?;
-    life::create(Arc::clone(&local.parts), identity, start, Box::new(machine)).await?;
+    life::create(Arc::clone(&local.parts), identity, start, Some(Box::new(machine))).await?;
     Ok(())
 }
 

@@ -14,6 +14,8 @@ use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore, OpenError};
 use super::error::BackupError;
 use crate::capture::CapturedState;
 use crate::history::HistoryId;
+use crate::snapshot_error::SnapshotRequestError;
+use crate::witness::is_witness_store;
 
 /// Bytes of entries that are applied as one batch.
 const BATCH_BYTES: u64 = 1 << 20;
@@ -118,6 +120,9 @@ impl Survivor {
         mut machine: impl StateMachine,
         mut scratch: impl StateMachine,
     ) -> Result<CapturedState, BackupError> {
+        if self.snapshots.as_deref().is_some_and(is_witness_store) {
+            return Err(SnapshotRequestError::Witness.into());
+        }
         let last = self.last();
         let has_data = self.has_data();
         let membership = self.recovered.memberships.pop().filter(|_| has_data);

@@ -193,6 +193,12 @@ impl Forwarding {
         | LeaderRequest::ForcedChange { change, if_version } = request
             && response == LeaderResponse::Unsupported
         {
+            if change.names_witness() {
+                // That release would take the witness for a full member.
+                let refusal = Refusal::Membership(MembershipRefusal::WitnessUnsupported);
+                let _ = outcome.send(LeaderResponse::Refused(refusal));
+                return None;
+            }
             let request = LeaderRequest::ChangeMembership { change: change.clone(), if_version };
             let held = Held::ForLeader(QueuedLeaderRequest { request, outcome });
             let id = self.new_id();

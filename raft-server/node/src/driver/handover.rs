@@ -57,7 +57,8 @@ impl Handover {
         if matches!(event, Event::TransferStarted { .. }) {
             let rounds = core.config().heartbeat_interval.saturating_mul(HEARTBEATS_MAX);
             let deadline = now.after(rounds.min(core.election_timeout_min() / 2));
-            let forwards = core.config().follower_proposals == FollowerProposals::Forward;
+            let forwards = core.config().follower_proposals == FollowerProposals::Forward
+                && !core.config().is_witness();
             self.transfer = forwards
                 .then(|| Box::new(Transfer { deadline, request: None, has_begun_round: false }));
         } else if matches!(event, Event::TransferFailed { .. } | Event::RoleChanged { .. }) {

@@ -70,7 +70,10 @@ impl Driver {
             return true;
         }
         self.tell(leader, HealthMessage::Own(self.health.own));
-        if !self.health.declines(leader, &self.core, self.now) {
+        // Any full member serves more than a witness.
+        if self.core.membership().is_witness(leader)
+            || !self.health.declines(leader, &self.core, self.now)
+        {
             return true;
         }
         let response = TimeoutNowResponse { reason: DeclineReason::StorageStalled };

@@ -59,7 +59,7 @@ impl HealthWatch {
     /// At a leader: the best health of the other voters that keep up with the log, if any does.
     pub(super) fn best_of_others(&self, core: &Node, now: Timestamp) -> Option<Health> {
         let progress = core.status().progress;
-        let voters = core.membership().voters.iter().copied();
+        let voters = core.membership().full_voters();
         let keeping_up = voters.filter(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
         let health = |voter| match self.heard_from(voter, core, now) {
             Some(HealthMessage::Own(health)) => health,

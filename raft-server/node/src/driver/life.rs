@@ -24,7 +24,8 @@ impl Driver {
         self.drop_entries_over_budget(arrivals);
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
-            if !matches!(message.body(), Body::InstallSnapshot(_))
+            // A witness needs no data.
+            if (!matches!(message.body(), Body::InstallSnapshot(_)) || self.shared.is_witness)
                 && let Some(message) =
                     self.next_batch.add_forwarded(message, Backlog::of(&self.core), self.now)
             {
@@ -147,6 +148,14 @@ impl Driver {
         }) {
             let _ = change.outcome.send(Err(Refusal::NotReady.into()));
         }
+    }
+
+    /// Whether this node leads a shard, or a cluster that may have a member of release 0.1.2. A record excludes that release.
+    pub(super) fn refuses_witnesses(&self) -> bool {
+        let has_history = self.clock.host().simulation().is_none_or(|host| host.has_history());
+        let is_shard = self.snapshots.shared().is_some_and(|it| it.gate().is_some());
+        self.core.role() == RoleKind::Leader
+            && (is_shard || has_history && !self.core.membership().has_record())
     }
 
     fn end_adoption(&mut self) {

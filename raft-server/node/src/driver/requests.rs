@@ -1,6 +1,6 @@
 //! Passes the requests of callers to the core.
 
-use raft_core::{Budget, Input, ReadConsistency, RequestId};
+use raft_core::{Budget, Input, MembershipRefusal, ReadConsistency, Refusal, RequestId};
 
 use super::cycle::Driver;
 use super::forwarded_commands::ForwardedCommands;
@@ -59,7 +59,11 @@ impl Driver {
             }
         }
         for change in arrivals.membership_changes.drain(..) {
-            if let Some(input) = self.requests.admit_membership_change(change) {
+            if change.change.names_witness() && self.refuses_witnesses() {
+                let _ = change
+                    .outcome
+                    .send(Err(Refusal::Membership(MembershipRefusal::WitnessUnsupported).into()));
+            } else if let Some(input) = self.requests.admit_membership_change(change) {
                 self.step(input);
             }
         }

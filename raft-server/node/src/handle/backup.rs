@@ -56,6 +56,9 @@ impl NodeHandle {
 
     /// A member that was removed passes: it may have the last copy.
     fn check_data(&self) -> Result<(), SnapshotRequestError> {
+        if self.is_witness() {
+            return Err(SnapshotRequestError::Witness);
+        }
         let participation = self.shared().membership.known().participation;
         let is_lost = matches!(self.exclusion(), Some(Exclusion::DataLost { .. }));
         if is_lost || participation == Participation::NotAMember {

@@ -50,7 +50,7 @@ fn add(sum: &mut NodeCounters, other: &NodeCounters) {
     // The pattern names every field, so that a new counter cannot be forgotten.
     macro_rules! add_fields {
         ($($count:ident)*; $($times:ident $long:ident),*) => {
-            let NodeCounters { $($count,)* $($times, $long,)* voters_connected: _, certificate_expiry: _ } = other;
+            let NodeCounters { $($count,)* $($times, $long,)* voters_connected: _, certificate_expiry: _, full_copies: _ } = other;
             $(sum.$count = sum.$count.saturating_add(*$count);)*
             $(add_times(&mut sum.$times, $times); add_each(&mut sum.$long, $long);)*
         };

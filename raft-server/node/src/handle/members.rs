@@ -31,8 +31,30 @@ impl NodeHandle {
         peer: PeerAddress,
         time_max: Duration,
     ) -> Result<(), ChangeMembershipError> {
+        self.add(peer, MemberInfo::default(), time_max).await
+    }
+
+    /// As [`add_member`](Self::add_member), for a node that runs as a [witness](crate::NodeBuilder::witness). It gets no state.
+    ///
+    /// # Errors
+    /// Those of `add_member`, [`MembershipRefusal::WitnessUnsupported`], and a refusal of the promotion if the witnesses alone
+    /// would be a quorum.
+    pub async fn add_witness(
+        &self,
+        peer: PeerAddress,
+        time_max: Duration,
+    ) -> Result<(), ChangeMembershipError> {
+        self.add(peer, MemberInfo::default().into_witness(), time_max).await
+    }
+
+    async fn add(
+        &self,
+        peer: PeerAddress,
+        kind: MemberInfo,
+        time_max: Duration,
+    ) -> Result<(), ChangeMembershipError> {
         let attempts = Attempts::within(time_max);
-        self.reach(|membership| addition(&peer, membership), time_max).await?;
+        self.reach(|membership| addition(&peer, &kind, membership), time_max).await?;
         self.promote_member(peer.node, attempts.left()).await
     }
 
@@ -124,7 +146,9 @@ impl NodeHandle {
                     return step.map(drop).map_err(|refusal| Refusal::Membership(refusal).into());
                 }
                 Some(
-                    MembershipRefusal::VersionDiffers { .. } | MembershipRefusal::Lagging { .. },
+                    MembershipRefusal::VersionDiffers { .. }
+                    | MembershipRefusal::Lagging { .. }
+                    | MembershipRefusal::LastFullCopy(_),
                 ) => true,
                 Some(_) | None => matches!(outcome, Err(ChangeMembershipError::Unknown { .. })),
             };
@@ -291,11 +315,14 @@ impl NodeHandle {
     }
 }
 
-fn addition(peer: &PeerAddress, membership: &Membership) -> Step {
+fn addition(peer: &PeerAddress, kind: &MemberInfo, membership: &Membership) -> Step {
     let PeerAddress { node, address: peer_address, incarnation } = peer.clone();
     if !membership.contains(node) {
-        let info = MemberInfo { incarnation, peer_address, ..MemberInfo::default() };
+        let info = MemberInfo { incarnation, peer_address, ..kind.clone() };
         return Ok(Some(MembershipChange::AddLearner { node, info }));
+    }
+    if membership.is_witness(node) != kind.is_witness() {
+        return Err(MembershipRefusal::OtherKind(node));
     }
     let is_another = membership.nodes.get(&node).is_some_and(|known| {
         let both_have_addresses = !known.peer_address.is_empty() && !peer_address.is_empty();

@@ -85,6 +85,12 @@ impl NodeHandle {
         self.shared().identity
     }
 
+    /// Whether this node is a [witness](crate::NodeBuilder::witness).
+    #[must_use]
+    pub fn is_witness(&self) -> bool {
+        self.shared().is_witness
+    }
+
     /// Replicates a command and returns the output of this node's state machine, once the command
     /// is committed and applied here.
     ///
@@ -203,6 +209,7 @@ impl NodeHandle {
         let [pending, pending_proposals] = [&counters.pending, &counters.pending_proposals]
             .map(|count| usize::try_from(count.get()).unwrap_or(usize::MAX));
         let mut values = counters.values();
+        values.full_copies = status.full_copies.map(|count| count as u64);
         if let Some(transport) = shared.service_messages.transport() {
             let (voters, unconnected) =
                 (&status.raft.membership.voters, transport.unconnected_peers());
@@ -310,6 +317,9 @@ impl NodeHandle {
     /// # Errors
     /// When the node has no snapshot store, no snapshot can be taken, or the node has stopped.
     pub async fn compact(&self) -> Result<LogIndex, SnapshotRequestError> {
+        if self.is_witness() {
+            return Err(SnapshotRequestError::Witness);
+        }
         let (outcome, receiver) = oneshot::channel();
         self.shared().mailbox.snapshot(SnapshotRequest::Compact(outcome))?;
         receiver.await.unwrap_or(Err(SnapshotRequestError::Stopped))?;

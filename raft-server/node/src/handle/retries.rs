@@ -247,7 +247,7 @@ impl NodeHandle {
     /// Whether a refusal passes. That of a follower does if the settings let followers serve the request.
     async fn passes(&self, refusal: Refusal, followers_serve: fn(&Settings) -> bool) -> bool {
         if matches!(refusal, Refusal::NotLeader { .. }) {
-            followers_serve(&self.status().await.raft.settings)
+            !self.is_witness() && followers_serve(&self.status().await.raft.settings)
         } else {
             is_transient(refusal)
         }

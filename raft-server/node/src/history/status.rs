@@ -44,6 +44,8 @@ pub enum Conflict {
     Unsupported(String),
     /// The peer has found one of these reasons.
     RefusedByPeer,
+    /// The peer runs as a witness and was added as a full member, or the reverse. Only the leader finds this.
+    OtherKind,
 }
 
 /// Proves that a node was removed: a committed membership of its history lacks it, and is later than each one that names it.
@@ -98,8 +100,11 @@ impl fmt::Display for Conflict {
             Self::Unsupported(name) => {
                 write!(f, "it lacks the version of {name:?} that all members have agreed on: upgrade it")
             }
+            Self::OtherKind => f.write_str(
+                "it runs as a witness and was added as a full member, or the reverse: remove it, and add it as what it is",
+            ),
             Self::RefusedByPeer => f.write_str(
-                "it refuses this node, as one of another history or as one that needs an upgrade: its log says which",
+                "it refuses this node, as one of another history or kind, or as one that needs an upgrade: its log says which",
             ),
         }
     }

@@ -32,3 +32,4 @@ pub struct Hosting {
     /// Called once the driver exists.
     pub schedule: StartSchedule,
 }
+pub use crate::witness::mark_witness_store;

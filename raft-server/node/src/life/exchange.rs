@@ -71,7 +71,7 @@ impl Life {
             if passage != Passage::Open && peer.asks(around.now, pause(peer, passage, around)) {
                 self.introduce(
                     (message.to, message.to_incarnation),
-                    Occasion::before(&message),
+                    Occasion::before(&message, &self.own.in_force.1),
                     true,
                     around,
                 );

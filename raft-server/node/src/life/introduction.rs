@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_core::ports::BootstrapFingerprint;
 use raft_core::{
     AppendEntries, AppendOutcome, Body, ClusterId, ForwardingId, Identity, Incarnation, LogId,
-    LogIndex, LogSlice, Message, NodeId, Propose, ProposeId, Round, Rpc, Term,
+    LogIndex, LogSlice, Membership, Message, NodeId, Propose, ProposeId, Round, Rpc, Term,
 };
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +47,7 @@ pub(super) struct Description {
     pub(super) token: Option<u64>,
     pub(super) first_state: Option<u64>,
     pub(super) supports: Vec<(String, u64)>,
+    pub(super) is_witness: bool,
 }
 
 /// The end of a log.
@@ -84,6 +85,8 @@ pub enum Occasion {
     Campaign = 1,
     /// It leads, and the receiver is a member.
     Leading = 2,
+    /// It leads, and the receiver is a witness.
+    LeadingWitness = 3,
 }
 
 impl Occasion {
@@ -94,14 +97,15 @@ impl Occasion {
         (message.term() == NO_TERM).then_some(match propose.id.number {
             1 => Self::Campaign,
             2 => Self::Leading,
+            3 => Self::LeadingWitness,
             _ => Self::Other,
         })
     }
 
     /// That of an introduction for which this message waits.
-    pub(super) const fn before(message: &Message) -> Self {
+    pub(super) fn before(message: &Message, members: &Membership) -> Self {
         if matches!(message.body(), Body::AppendEntries(_)) {
-            Self::Leading
+            if members.is_witness(message.to) { Self::LeadingWitness } else { Self::Leading }
         } else if matches!(message.body(), Body::PreVote(_) | Body::RequestVote(_)) {
             Self::Campaign
         } else {
@@ -225,6 +229,7 @@ pub(super) mod tests {
             token: None,
             first_state: None,
             supports: Vec::new(),
+            is_witness: false,
         };
         Introduction {
             sender,
@@ -237,7 +242,7 @@ pub(super) mod tests {
 
     #[test]
     fn introduction_has_its_released_form_and_may_grow() {
-        let mut bytes = vec![7, 1, 101, 0, 0, 0, 0, 1, 1, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1];
+        let mut bytes = vec![7, 1, 101, 0, 0, 0, 0, 1, 1, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1];
         assert_eq!(founder(1).encode(), bytes);
         bytes.extend([9, 9]);
         assert_eq!(Introduction::decode(&bytes), Some(founder(1)));

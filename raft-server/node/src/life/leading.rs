@@ -86,8 +86,13 @@ impl Leading {
         if !is_ready || !has_paused {
             return None;
         }
-        let stale: Vec<_> =
-            view.members().filter(|&(_, peer)| !view.is_recent(peer)).map(|it| it.0).collect();
+        // An agreement does not wait for a witness.
+        let counts = |node| own.recorded.is_none() || !own.in_force.1.is_witness(node);
+        let stale: Vec<_> = view
+            .members()
+            .filter(|&(node, peer)| counts(node) && !view.is_recent(peer))
+            .map(|it| it.0)
+            .collect();
         let recorded = match own.recorded.clone() {
             None if self.is_opening && self.may_open(view) => {
                 let founded = view.new_history(true);
@@ -183,9 +188,10 @@ impl<'a> View<'a> {
             let last = peer.asked_at.unwrap_or_default().max(peer.heard_at);
             self.now.since(last) >= UPGRADE_QUESTION_INTERVAL
                 && peer.introduced().is_some_and(|(it, _)| {
-                    own.iter().any(|(name, version)| {
-                        !it.sender.supports.iter().any(|it| it.0 == *name && it.1 >= *version)
-                    })
+                    !it.sender.is_witness
+                        && own.iter().any(|(name, version)| {
+                            !it.sender.supports.iter().any(|it| it.0 == *name && it.1 >= *version)
+                        })
                 })
         };
         self.members().filter(|(_, peer)| peer.is_some_and(is_due)).map(|it| it.0).collect()
@@ -209,6 +215,8 @@ impl<'a> View<'a> {
             let own = managed.map_or(*own, |view| view.version_wanted().into());
             let counted =
                 self.members().filter(|&(_, peer)| !is_founding || self.is_accepted(peer));
+            // A witness executes no command.
+            let counted = counted.filter(|&(node, _)| !self.own.in_force.1.is_witness(node));
             let common = counted.map(stated).fold(Some(own), Ord::min);
             common.filter(|_| common > agreed).map(|version| (name.as_str(), version))
         })

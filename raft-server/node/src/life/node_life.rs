@@ -9,15 +9,15 @@ use raft_core::{MembershipChange, Node, NodeId, RoleKind, Timestamp};
 use super::evidence::{Evidence, Verdict};
 use super::first_state::{Adoption, first_state_in};
 use super::gate::{Gate, Knowledge};
-use super::introduction::Occasion;
+use super::introduction::{Description, Occasion};
 use super::leading::{Duty, Leading, View};
 use super::options::LifeOptions;
 use super::own::{Known, Own, has_term};
 use super::porter::{Briefing, Porter};
 use super::search::Search;
-use super::standing::Judge;
+use super::standing::{Judge, Standing};
 use crate::history::record::{Agreement, HistoryId};
-use crate::history::{HistoryStatus, Removal, ReplacedState, Yielded};
+use crate::history::{Conflict, HistoryStatus, Removal, ReplacedState, Yielded};
 use crate::prefetch::prefetch;
 use crate::shared::Shared;
 
@@ -315,6 +315,11 @@ impl Life {
         for peer in self.gate.iter_mut() {
             if let Knowledge::Introduced { introduction, standing, .. } = &mut peer.knowledge {
                 *standing = judge.standing(introduction);
+                if is_other_kind(core, &introduction.sender)
+                    && !matches!(standing, Standing::Refused(_))
+                {
+                    *standing = Standing::Refused(Conflict::OtherKind);
+                }
             }
         }
     }
@@ -387,6 +392,14 @@ impl Life {
             std::mem::replace(known, status.clone()) != status
         });
     }
+}
+
+/// Only a leader can tell: the membership of a follower may name an earlier member with the same id.
+fn is_other_kind(core: &Node, peer: &Description) -> bool {
+    let membership = core.membership();
+    core.role() == RoleKind::Leader
+        && membership.contains(peer.node)
+        && membership.is_witness(peer.node) != peer.is_witness
 }
 
 fn log_changes(before: &HistoryStatus, now: &HistoryStatus) {

@@ -82,6 +82,7 @@ impl Own {
             token: recorded.as_ref().map_or(options.token, |it| it.token),
             first_state: known.first_state.or_else(|| recorded.as_ref()?.first_state),
             supports: options.supports.clone().into_iter().collect(),
+            is_witness: core.config().is_witness(),
         };
         Self {
             position: position(core, description.is_bound),

@@ -35,7 +35,8 @@ impl Judge<'_> {
     pub(super) fn standing(&self, peer: &Introduction) -> Standing {
         let standing = self.by_history(peer);
         let lacks = |&(name, agreed): &(&String, &Agreement)| {
-            !peer.sender.supports.iter().any(|it| it.0 == *name && it.1 >= agreed.version)
+            !peer.sender.is_witness
+                && !peer.sender.supports.iter().any(|it| it.0 == *name && it.1 >= agreed.version)
         };
         match (standing, self.agreements.iter().find(lacks)) {
             (Standing::Equal | Standing::Follower, Some((name, _))) => {

@@ -19,6 +19,7 @@ impl Page<'_, '_> {
         delays(self, &status.counters)?;
         state(self, status)?;
         membership(self, status)?;
+        witnesses(self, status)?;
         counters(self, &status.counters)?;
         snapshots(self, status)?;
         snapshot_counters(self, &status.counters)
@@ -241,6 +242,20 @@ fn membership(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         "Peers that are refused because they come from a different bootstrap, restore or recovery of the cluster",
         foreign as u64,
     )
+}
+
+/// Only a cluster with a witness has these.
+fn witnesses(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let membership = &status.raft.membership;
+    if !membership.has_witnesses() {
+        return Ok(());
+    }
+    let voters = membership.voters.len() - membership.full_voters().count();
+    page.gauge("raft_witnesses", "Voters that are witnesses", voters as u64)?;
+    let is_witness = membership.is_witness(status.raft.node);
+    page.gauge("raft_is_witness", "1 if this node is a witness", u64::from(is_witness))?;
+    let help = "Full voters that lack only what a witness keeps. Only the leader reports it";
+    status.counters.full_copies.map_or(Ok(()), |count| page.gauge("raft_full_copies", help, count))
 }
 
 /// A node without data knows no membership, and learns this only from the refusals of its peers. Once

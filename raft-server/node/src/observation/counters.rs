@@ -7,7 +7,7 @@ use super::count::Count;
 use super::histogram::{DurationHistogram, DurationRecorder, LongDurations};
 use crate::prefetch::prefetch;
 
-/// Counts since the start of the node, which never fall, and two present values of its transport.
+/// Counts since the start of the node, which never fall, and three present values.
 #[derive(Clone, PartialEq, Eq, Debug, Default, serde::Serialize)]
 #[non_exhaustive]
 pub struct NodeCounters {
@@ -86,6 +86,9 @@ pub struct NodeCounters {
     pub voters_connected: u64,
     /// As [`Transport::certificate_expiry`](raft_core::ports::Transport::certificate_expiry).
     pub certificate_expiry: Option<u64>,
+    /// As [`Node::full_copies`](raft_core::Node::full_copies). Alert if it is below 2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub full_copies: Option<u64>,
 }
 
 /// A write of the log.

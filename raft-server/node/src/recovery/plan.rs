@@ -130,14 +130,31 @@ pub enum Objection {
         list(.0)
     )]
     OtherVoters(Vec<u64>),
+    /// This node or a survivor is a witness.
+    #[error(
+        "node {0} is a witness, and has no state: recover the full members without it, then add a new witness"
+    )]
+    Witness(u64),
+    /// A witness has entries that all survivors lack. It can be overridden.
+    #[error(
+        "the log of witness {node} ends in entry {index}, which no survivor has: writes would be lost; bring back another \
+         full member, or force the recovery"
+    )]
+    WitnessAhead {
+        /// The witness.
+        node: u64,
+        /// The index of its last entry.
+        index: u64,
+    },
 }
 
 impl Objection {
     /// Whether it can be overridden: the plan is valid, but loses more than another one would.
     const fn can_be_overridden(&self) -> bool {
         match self {
-            Self::QuorumExists { .. } | Self::Behind { .. } => true,
-            Self::NoMembership
+            Self::QuorumExists { .. } | Self::Behind { .. } | Self::WitnessAhead { .. } => true,
+            Self::Witness(_)
+            | Self::NoMembership
             | Self::Broken { .. }
             | Self::OtherCluster { .. }
             | Self::OtherHistory { .. }

@@ -13,6 +13,7 @@ use raft_core::{
 use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED};
 use super::report::{PendingRecovery, Report};
 use crate::history::{HistoryId, Origin};
+use crate::witness::MARKER;
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -94,8 +95,7 @@ impl StoppedLog {
     /// # Errors
     /// When the reports do not fit, or another way loses less.
     pub fn plan(&self, request: &RecoveryRequest) -> Result<Plan, Objection> {
-        let survivors: Vec<_> = request.survivors.keys().map(|node| node.get()).collect();
-        let plan = Plan::make(&self.report, &request.others, &survivors, request.force)?;
+        let plan = self.plan_without_witnesses(request)?;
         let plan = plan.with_term_floor(request.term_floor.get());
         let has_membership = self.membership() == self.membership_after(request);
         Ok(if has_membership && self.report.has_appended() {
@@ -105,6 +105,39 @@ impl StoppedLog {
         } else {
             plan
         })
+    }
+
+    /// A witness does not survive. It counts toward a quorum only if it can bring a full member up to date.
+    fn plan_without_witnesses(&self, request: &RecoveryRequest) -> Result<Plan, Objection> {
+        let membership = self.membership();
+        let is_witness = |report: &&Report| {
+            let node = NodeId(report.node);
+            let is_named =
+                membership.incarnation(node).is_none_or(|it| it.get() == report.incarnation);
+            report.snapshots.contains(&MARKER.index.get())
+                || is_named && membership.is_witness(node)
+        };
+        let (witnesses, full): (Vec<_>, Vec<_>) =
+            request.others.iter().chain([&self.report]).partition(is_witness);
+        let survivors: Vec<_> = request.survivors.keys().map(|node| node.get()).collect();
+        let survives = |node: &u64| *node == self.report.node || survivors.contains(node);
+        let marked = request.survivors.iter().filter(|it| it.1.is_witness()).map(|it| it.0.get());
+        if let Some(node) = witnesses.iter().map(|it| it.node).chain(marked).find(survives) {
+            return Err(Objection::Witness(node));
+        }
+        let mut others = request.others.clone();
+        others.retain(|other| {
+            full.iter().any(|it| it.last_index >= other.first_index.saturating_sub(1))
+                || !is_witness(&other)
+        });
+        let ahead =
+            witnesses.iter().find(|witness| full.iter().all(|it| it.last() < witness.last()));
+        match (Plan::make(&self.report, &others, &survivors, request.force), ahead) {
+            (Ok(_) | Err(Objection::Behind { .. }), Some(it)) if request.force == Force::No => {
+                Err(Objection::WitnessAhead { node: it.node, index: it.last_index })
+            }
+            (plan, _) => plan,
+        }
     }
 
     /// The mark of this node once the plan is carried out. A repetition has that of the first attempt.

@@ -20,7 +20,7 @@ use crate::volume::Volume;
 /// is compacted up to a durable snapshot. So a store in memory belongs to a log in memory.
 #[derive(Clone)]
 pub struct SnapshotOptions {
-    pub(super) store: Arc<dyn SnapshotStore>,
+    pub(crate) store: Arc<dyn SnapshotStore>,
     pub(super) gate: Option<Arc<dyn SnapshotGate>>,
     pub(super) bytes_per_second_max: Option<NonZeroU64>,
     pub(super) disk: Option<DiskBudget>,

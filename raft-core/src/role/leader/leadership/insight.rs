@@ -26,6 +26,7 @@ impl Leader {
         for (&node, progress) in self.progress().iter() {
             explain_follower(state, now, findings, node, progress);
         }
+        self.explain_copies(state, findings);
         self.explain_membership(state, now, findings);
         let followers = self.progress().iter().filter_map(|(&node, progress)| {
             Some((node, snapshots::retention_for(state, progress)?))

@@ -4,6 +4,7 @@ mod insight;
 mod proposals;
 mod reads;
 mod sleep;
+mod witness;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -115,6 +116,10 @@ impl Leader {
             {
                 let cause = RoleCause::QuorumLost;
                 return Some(Transition::Follower { leader: None, cause });
+            }
+            // Its followers would refuse their votes to a full member that this node does not reach.
+            if state.is_witness() && !self.replication.supplies_full_voter(state) {
+                return Some(Transition::Follower { leader: None, cause: RoleCause::Witness });
             }
         }
         if state.storage_is_stalled() {
@@ -296,7 +301,7 @@ impl Leader {
         if !self.serves(state, from) {
             return;
         }
-        if commit::has_committed_in_term(state) {
+        if commit::has_committed_in_term(state) && !state.is_witness() {
             self.confirm_read_of_peer(state, from, id);
         } else {
             respond_to_read_index(state, from, id, None);
@@ -320,6 +325,10 @@ impl Leader {
         self.lease.on_response(state, &self.replication);
         if next.is_none() {
             self.transfer.request_campaign(state, &self.replication);
+            self.replication.send_positions(state);
+            if state.is_witness() {
+                self.hand_over(state);
+            }
         }
         self.forfeit_lease_of_transfer();
         Ok(next)

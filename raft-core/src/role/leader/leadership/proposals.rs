@@ -45,8 +45,13 @@ impl Leader {
         }
         let first = state.log().last().index.next();
         let (mut appended, mut refusal) = (0, None);
-        // A node that does not know of its removal yet would not learn the outcome.
-        if state.settings.accepts_forwarded() && is_member {
+
+        if state.is_witness() {
+            refusal = Some(ProposeRefusal::TransferInProgress {
+                to: self.transfer_target().unwrap_or(from),
+            });
+        } else if state.settings.accepts_forwarded() && is_member {
+            // A node that does not know of its removal yet would not learn the outcome.
             for command in propose.commands {
                 if let Err(reason) = self.append_command(state, command, None) {
                     refusal = Some(reason);

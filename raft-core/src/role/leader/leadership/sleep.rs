@@ -8,6 +8,7 @@ impl Leader {
     /// Whether the next heartbeat would only keep the followers from campaigning.
     pub(crate) fn is_idle(&self, state: &NodeState, is_away: impl Fn(NodeId) -> bool) -> bool {
         self.announced_commit == state.log().last().index
+            && !state.is_witness()
             && !self.awaits_heartbeat()
             && self.followers_are_level(state, is_away)
             && state.incarnations.to_pin(state.config().identity, state.membership()).is_empty()
@@ -23,6 +24,10 @@ impl Leader {
 
     /// A follower that lacks entries has to show by itself that it keeps up.
     pub(crate) fn vouch(&mut self, state: &NodeState, away: &[NodeId]) {
+        if state.is_witness() {
+            // It has to notice when to step down.
+            return;
+        }
         self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
         self.replication.wake(state, away, state.log().last().index);
     }

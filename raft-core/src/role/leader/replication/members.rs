@@ -58,6 +58,7 @@ impl Replication {
             let next_index = next_index.max(LogIndex::ZERO.next());
             self.progress.insert(peer, Progress::new(next_index, self.round, state.now()).into());
         }
+        self.note_witnesses(state);
     }
 
     /// The commit index has advanced. Begins a round if that commits the removal of a follower, so

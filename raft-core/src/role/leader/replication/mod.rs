@@ -7,6 +7,7 @@ mod members;
 mod thrifty;
 mod urgent;
 mod withheld;
+mod witnesses;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -59,6 +60,7 @@ impl Replication {
             }
         }
         let mut replication = Self { progress, round };
+        replication.note_witnesses(state);
         replication.withhold(state);
         replication
     }
