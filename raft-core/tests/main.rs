@@ -43,3 +43,4 @@ mod transfer;
 mod urgent_heartbeats;
 mod values;
 mod withheld_entries;
+mod witnesses;

@@ -120,12 +120,7 @@ fn on_pre_vote(role: &mut Role, state: &mut NodeState, from: NodeId, term: Term,
         // term and a shorter log and one with an earlier term and a longer log block each other.
         role.follow_later_term(state, term);
     }
-    // A full voter with the same log can win in place of a witness.
-    let outranks = !protected
-        && !state.is_witness()
-        && state.membership().is_witness(from)
-        && request.last_log == state.log().last()
-        && state.voting().may_campaign();
+    let outranks = !protected && state.outranks(from, request.last_log);
     // A vote of this node would not become durable while its disk is stalled.
     let granted = !protected
         && !state.storage_is_stalled()

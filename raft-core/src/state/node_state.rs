@@ -40,9 +40,6 @@ use crate::recorded::recorded;
 use crate::recovery::{self, RecoveryError};
 use crate::types::{LogId, LogIndex, NodeId, PersistId, RequestId, Term, Timestamp};
 
-/// A witness reads its entries only when it leads.
-const WITNESS_TAIL_BYTES_MAX: u64 = 1 << 20;
-
 /// The state of a node that does not depend on its role.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeState {
@@ -161,18 +158,6 @@ impl NodeState {
         core::mem::swap(self.effects.list(), effects);
     }
 
-    /// A witness has no state machine, so an entry counts as applied once it is committed and durable.
-    #[inline(never)]
-    fn skip_committed(&mut self) {
-        self.snapshots.take_durable_reset(self.persists.durable());
-        let ready = self.ready_to_apply();
-        if ready > self.apply.applied() && !self.snapshots.is_resetting() {
-            self.apply.on_applied(ready);
-            self.apply.on_durably_applied(ready);
-        }
-        self.log.shrink(WITNESS_TAIL_BYTES_MAX);
-    }
-
     fn emit_persist(&mut self) -> PersistId {
         let id = self.persists.next();
         self.snapshots.on_persist_emitted(id);
@@ -227,7 +212,7 @@ impl NodeState {
     }
 
     /// The last entry that is committed and durable here.
-    fn ready_to_apply(&self) -> LogIndex {
+    pub(super) fn ready_to_apply(&self) -> LogIndex {
         self.commit_index().min(self.log.persisted())
     }
 }
@@ -237,10 +222,6 @@ impl NodeState {
     #[inline]
     pub(crate) const fn config(&self) -> &Config {
         self.settings.config()
-    }
-
-    pub(crate) const fn is_witness(&self) -> bool {
-        self.config().is_witness()
     }
 
     pub(crate) const fn id(&self) -> NodeId {

@@ -19,3 +19,4 @@ mod sharing;
 mod sleep_schedules;
 mod snapshots;
 mod space;
+mod witnesses;

@@ -22,7 +22,7 @@ pub enum Consistency {
     /// It is of the node's own state.
     Local {
         /// How old the state may be ([`ReadConsistency::Local`]). With `None` it may have any age,
-        /// and no node refuses the read.
+        /// and only a witness refuses the read.
         staleness_max: Option<Duration>,
     },
 }

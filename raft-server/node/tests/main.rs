@@ -42,3 +42,4 @@ mod threaded;
 mod threads;
 mod transfer;
 mod typed;
+mod witnesses;

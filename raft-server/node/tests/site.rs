@@ -55,6 +55,10 @@ pub(crate) fn voters(nodes: &[u64]) -> Membership {
 impl Site {
     /// The node of a machine, which lists the machines 1 to 5.
     pub(crate) fn builder(&mut self, id: u64) -> NodeBuilder {
+        self.without_machine(id).state_machine(Machine::default())
+    }
+
+    pub(crate) fn without_machine(&mut self, id: u64) -> NodeBuilder {
         self.starts += 1;
         let new = (Incarnation((1 << 30) + self.starts), MemLogStore::new());
         let (incarnation, disk) = self.disks.entry(id).or_insert(new);
@@ -78,7 +82,6 @@ impl Site {
             )
             .peers(listed())
             .store(disk.restarted())
-            .state_machine(Machine::default())
             .simulated(Virtual {
                 began: Instant::now(),
                 has_history: !self.earlier_release.contains(&id),

@@ -38,12 +38,14 @@ pub(crate) struct Follower {
     proposals: ForwardedProposals,
     /// Whether a quorum responds to this node, after the leader has requested it to campaign.
     contact_check: Option<ContactCheck>,
+    /// At a witness: the candidates that it could bring up to date, since its election timeout began.
+    behind: Vec<NodeId>,
 }
 
 recorded! {
     Follower {
         election_deadline, is_postponed, last_contact, disconnected_at, declined_at, elections_left,
-        reads, proposals, contact_check,
+        reads, proposals, contact_check, behind since 2 = Vec::new(),
     }
 }
 
@@ -64,6 +66,7 @@ impl Follower {
             reads: ForwardedReads::default(),
             proposals: ForwardedProposals::default(),
             contact_check: None,
+            behind: Vec::new(),
         }
     }
 
@@ -116,6 +119,7 @@ impl Follower {
     pub(crate) fn restart_timer(&mut self, state: &mut NodeState) {
         self.election_deadline = state.random.draw_campaign_deadline(state.timing());
         self.is_postponed = false;
+        self.behind.clear();
     }
 
     /// The host has not run for a while: the election timeout begins again, once.
@@ -154,22 +158,29 @@ impl Follower {
         self.election_deadline = self.election_deadline.min(early);
     }
 
-    /// A candidate lacks entries that this node has. A witness that is a quorum with it campaigns at once, to send it those
-    /// entries. If the witness has dropped them, it leaves the election to the member that has them.
+    /// A candidate lacks entries that this node has. Once the voters that have lately asked a witness for its vote are a
+    /// quorum with it, the witness campaigns, to send them those entries. If it has dropped them, and no third voter is
+    /// needed, it leaves the election to the member that has them.
     pub(crate) fn on_candidate_behind(
         &mut self,
         state: &mut NodeState,
         candidate: NodeId,
         last_log: LogId,
     ) {
-        if !state.is_witness()
-            || !state.membership().is_quorum(|voter| voter == candidate || voter == state.id())
-        {
+        if !state.is_witness() {
             return;
         }
+        let is_quorum = |others: &[NodeId]| {
+            state.membership().is_quorum(|it| it == state.id() || others.contains(&it))
+        };
         if state.may_continue(last_log) {
-            self.campaign_at(state.now().max(state.vote_withholding.until()));
-        } else {
+            self.behind.retain(|&it| it != candidate);
+            self.behind.push(candidate);
+            if is_quorum(&self.behind) {
+                self.campaign_at(state.now().max(state.vote_withholding.until()));
+            }
+        } else if is_quorum(&[candidate]) {
+            state.set_leader(None);
             self.restart_timer(state);
         }
     }

@@ -222,3 +222,15 @@ async fn only_ordinary_groups_are_reported_as_unknown() {
     until("it is reported", || reported.try_recv().map(|it| assert_eq!(it, ordinary)).is_ok())
         .await;
 }
+
+#[tokio::test]
+async fn shards_refuse_witnesses() {
+    let world = World::new().await;
+    let founders = voters(1..=3).with_witness(NodeId(3));
+    let created = world.at(1).create(RIGHT, KeyRange::new(b"a", b"b"), founders).await;
+    let peer = raft_core::ports::PeerAddress::new(NodeId(4), "");
+    let added = world.member(1, LEFT).add_witness(peer, PATIENCE).await;
+    for error in [created.unwrap_err().to_string(), added.unwrap_err().to_string()] {
+        assert!(error.contains("shard cannot have a witness"), "{error}");
+    }
+}

@@ -65,4 +65,9 @@ impl Replication {
     ) -> bool {
         self.progress.get(&peer).is_some_and(|progress| state.is_recent(progress.last_contact))
     }
+
+    /// The number of rounds of catching up that the peer has completed.
+    pub(in crate::role::leader) fn rounds_completed(&self, peer: NodeId) -> u64 {
+        self.progress.get(&peer).map_or(0, |progress| progress.catch_up.completed())
+    }
 }

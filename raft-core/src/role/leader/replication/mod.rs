@@ -104,11 +104,6 @@ impl Replication {
         progress.catch_up.is_caught_up(now, timeout) && !self.has_declined(state, peer)
     }
 
-    /// The number of rounds of catching up that the peer has completed.
-    pub(super) fn rounds_completed(&self, peer: NodeId) -> u64 {
-        self.progress.get(&peer).map_or(0, |progress| progress.catch_up.completed())
-    }
-
     /// Whether this node and the peers for which `agrees` holds are a quorum.
     fn is_quorum(&self, state: &NodeState, agrees: impl Fn(&Progress) -> bool) -> bool {
         state.membership().is_quorum(|voter| {

@@ -1,0 +1,76 @@
+//! Hosts that are witnesses in some of their groups.
+
+use std::time::Duration;
+
+use raft_core::{GroupId, NodeId};
+use raft_server_groups::{Decommission, GroupHost, Start};
+use raft_server_node::{BoxError, NewCluster};
+use raft_transport_mem::Hub;
+
+use crate::cluster::{PATIENCE, builder, member, read, three_hosts, until, voters, write};
+use crate::machine::Text;
+
+/// Host N is the witness of group N.
+async fn three_groups(hub: &Hub) -> Vec<GroupHost> {
+    let hosts = three_hosts(hub, |it| it.sleep_after(Duration::from_millis(50))).await;
+    for (group, full) in [(1, 1), (2, 2), (3, 0)] {
+        for (node, host) in (1..).zip(&hosts) {
+            let start = Start::create(NewCluster::empty(voters(1..=3).with_witness(NodeId(group))));
+            if node == group {
+                host.create_witness(GroupId(group), start).await.unwrap();
+            } else {
+                host.create(GroupId(group), start, Text::default()).await.unwrap();
+            }
+        }
+        write(&hosts[full], group, "a").await;
+    }
+    hosts
+}
+
+#[tokio::test]
+async fn recovered_witness_opens_no_state_machine_and_passes_a_write_on() {
+    let hub = Hub::new();
+    let hosts = three_groups(&hub).await;
+    hub.isolate(NodeId(2));
+    read(&hosts[0], 3).await;
+    write(&hosts[0], 3, "b").await;
+    member(&hosts[0], 3).shutdown().await;
+    hub.heal_all();
+    let unopened = |_| Err::<Text, BoxError>("it has no state machine".into());
+    let salvaged = hosts[2].salvage(GroupId(3), unopened, Text::default()).await;
+    assert!(salvaged.unwrap_err().to_string().contains("is a witness"));
+    assert_eq!(hosts[2].recover(unopened).await.started, [GroupId(3)]);
+    assert_eq!(read(&hosts[1], 3).await, "ab");
+}
+
+#[tokio::test]
+async fn drain_passes_the_witnesses_over_and_their_groups_sleep() {
+    let hosts = three_groups(&Hub::new()).await;
+    hosts[0].drain(PATIENCE).await.unwrap();
+    let leader = |group| member(&hosts[0], group).leadership().leader.map(NodeId::get);
+    until("the other full members lead", || [leader(2), leader(3)] == [Some(3), Some(2)]).await;
+    until("all sleep", || hosts.iter().all(|it| it.status().asleep == 3)).await;
+    let report = hosts[1].report().await;
+    assert_eq!(Vec::from_iter(report.members().map(|it| it.is_witness)), [false, true, false]);
+}
+
+#[tokio::test]
+async fn decommission_replaces_each_member_by_one_of_its_kind() {
+    let hub = Hub::new();
+    let hosts = three_groups(&hub).await;
+    let spare = builder(&hub, 4).start().await.unwrap();
+    let (joining, runtime) = (spare.clone(), tokio::runtime::Handle::current());
+    spare.on_unknown_group(move |unknown| {
+        let (host, group) = (joining.clone(), unknown.group);
+        if unknown.is_witness {
+            runtime.spawn(async move { host.create_witness(group, Start::join()).await });
+        } else if unknown.is_from_leader {
+            runtime.spawn(async move { host.create(group, Start::join(), Text::default()).await });
+        }
+    });
+    until("it is connected", || hosts[2].explain().findings.is_empty()).await;
+    let plan = Decommission::new(NodeId(3), 3).replacements([NodeId(4)]);
+    hosts[2].decommission(&plan, PATIENCE).await.unwrap();
+    assert_eq!([1, 2, 3].map(|group| member(&spare, group).is_witness()), [false, false, true]);
+    assert_eq!(read(&spare, 1).await, "a");
+}
