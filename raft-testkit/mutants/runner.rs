@@ -1,6 +1,7 @@
-//! `mutant SECONDS KIND`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
+//! `mutant SECONDS KIND WITNESSES`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
 //! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, 4
-//! for the runs with an operator, and 5 for shards. Prints the seed, the events before it, the CPU time and the violated rule.
+//! for the runs with an operator, and 5 for shards. WITNESSES is 1 for the seeds with witnesses, else 0.
+//! Prints the seed, the events before it, the CPU time and the violated rule.
 //!
 //! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
 
@@ -43,7 +44,8 @@ fn search() {
     let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards];
     let run = kinds[arguments.next().unwrap() as usize];
     let mut events = 0;
-    for from in (0..).step_by(SEEDS as usize) {
+    let first = arguments.next().unwrap() * raft_testkit::WITNESS_SEEDS.start;
+    for from in (first..).step_by(SEEDS as usize) {
         if cpu_seconds() > seconds as f64 {
             return;
         }

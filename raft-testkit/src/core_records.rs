@@ -74,6 +74,7 @@ pub(crate) const fn cause_text(cause: RoleCause) -> &'static str {
         RoleCause::StorageStalled => "disk stalled",
         RoleCause::Removed => "removed from the membership",
         RoleCause::Forced => "forced by the test",
+        RoleCause::Witness => "a witness with nothing to send",
         _ => panic!("this cause of a role has no text in traces"),
     }
 }

@@ -241,6 +241,8 @@ features! {
         "The leader checks the rules before it appends the change, and names the one that is broken.";
     PRIORITIES = "priorities", "Priorities of voters", "here",
         "A voter of a lower priority campaigns later, and a leader gives way to a caught-up voter of a higher priority.";
+    WITNESSES = "witnesses", "Witnesses", "here",
+        "A voter without a state machine keeps the entries that a full member lacks, and leads only to pass them on.";
 
     SNAPSHOTS = "snapshots", "Snapshots and compaction", "Raft §7; thesis §5",
         "A snapshot of the state machine replaces a prefix of the log, and restores nodes that need that prefix.";

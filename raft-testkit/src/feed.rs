@@ -40,6 +40,7 @@ impl Feed<'_> {
         effects: &[Effect],
         record: u64,
     ) -> Result<(), NotPossible> {
+        self.checker.check_witnesses(self.at, effects, self.status, record);
         let explained = self.checker.explain_step(self.at, effects, self.status);
         // The checker needs the log before the messages and the commit index that depend on it.
         for effect in effects {

@@ -68,6 +68,34 @@ fn a_membership_change_and_another_leader() {
     explore(Exploration::of(c).membership_changes(1).campaigns(1), 8, 8_118);
 }
 
+/// The leader releases each entry that both full members have.
+fn two_and_a_witness() -> Cluster {
+    led_by_node_1(three().witness(3).config(|it| it.compaction.kept_entries_max = 0))
+}
+
+#[test]
+fn a_witness_a_command_and_another_leader() {
+    explore(Exploration::of(two_and_a_witness()).proposals(1).campaigns(1).restarts(1), 8, 6_622);
+}
+
+#[test]
+fn a_witness_without_a_budget_and_a_membership_change() {
+    let c = led_by_node_1(three().witness(3).keep(0));
+    explore(Exploration::of(c).proposals(1).membership_changes(1).campaigns(1), 6, 3_804);
+}
+
+/// This one is explored to its end.
+#[test]
+fn a_witness_hands_over_to_a_survivor_that_lags() {
+    let mut c = two_and_a_witness();
+    c.cut(1, 2);
+    c.propose(1, "add 1");
+    c.deliver_all();
+    c.crash(1, raft_testkit::Crash::LoseUnsynced);
+    let explored = Exploration::of(c).campaigns(2).restarts(1).run();
+    assert_eq!((explored.is_complete, explored.states), (true, 1_446));
+}
+
 fn alter(message: &mut Message, change: impl FnOnce(&mut Body)) {
     let (term, mut body) = message.rpc.clone().into_parts();
     change(&mut body);

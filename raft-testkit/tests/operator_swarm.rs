@@ -19,3 +19,10 @@ fn equal_seeds_have_equal_runs() {
     }
     assert_ne!(swarm.digest(0), swarm.digest(1));
 }
+
+#[test]
+fn histories_with_witnesses_keep_the_rules() {
+    let first = raft_testkit::WITNESS_SEEDS.start;
+    let statistics = OperatorSwarm::of_seeds(first..first + RUNS).run();
+    assert!(statistics.count("handovers of witnesses") > 0, "{statistics}");
+}

@@ -18,6 +18,12 @@ fn every_seed_keeps_the_rules_and_converges() {
     }
 }
 
+#[test]
+fn seeds_with_witnesses_keep_the_rules_and_converge() {
+    let first = raft_testkit::WITNESS_SEEDS.start;
+    println!("{}", Swarm::of_seeds(first..first + 2_000).run());
+}
+
 /// With the same number of inputs to nodes: whole runs against fewer runs and copies of them.
 #[test]
 fn steered_schedules_reach_more_situations() {

@@ -158,7 +158,7 @@ fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result
     let output = Command::new("sh")
         .args(["-c", "ulimit -t \"$0\" && exec \"$@\"", &(2 * seconds + 10).to_string()])
         .arg(runner)
-        .args([seconds.to_string(), kind.to_string()])
+        .args([seconds.to_string(), kind.to_string(), u8::from(mutant.with_witnesses).to_string()])
         .env("RAFT_MUTANT", number.to_string())
         .stderr(Stdio::null())
         .output()?;

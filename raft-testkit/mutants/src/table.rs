@@ -39,6 +39,9 @@ pub(crate) struct Mutant {
     /// Whether it is made in watches or leases, so that key-value servers have to run.
     #[serde(default)]
     pub(crate) in_services: bool,
+    /// Whether the runs need witnesses.
+    #[serde(default)]
+    pub(crate) with_witnesses: bool,
 }
 
 /// A change to a file.

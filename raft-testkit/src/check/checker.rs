@@ -56,6 +56,9 @@ pub(crate) struct Checker {
     pub(super) model: Option<Model>,
     /// `Some` for the nodes of a recording, whose history is not known.
     pub(super) glimpses: Option<Glimpses>,
+    pub(crate) witnesses: Vec<NodeId>,
+    /// The highest position that was sent to a witness.
+    pub(super) position: LogIndex,
     pub(super) rules: Rules,
     pub(super) violation: Option<Violation>,
 }
@@ -97,6 +100,8 @@ impl Checker {
             memberships: BTreeMap::new(),
             model: Some(Model::new(size, membership)),
             glimpses: None,
+            witnesses: Vec::new(),
+            position: LogIndex::ZERO,
             rules: Rules::All,
             violation: None,
         }

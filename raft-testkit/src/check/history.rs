@@ -42,6 +42,8 @@ impl fmt::Debug for History<'_> {
             model: _,
             glimpses: _,
             rules: _,
+            witnesses: _,
+            position: _,
             violation: _,
         } = self.0;
         let entries = registry.iter().map(|(index, known)| {

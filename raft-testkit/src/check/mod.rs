@@ -35,6 +35,7 @@ mod tests;
 mod transfer;
 mod violation;
 mod without_history;
+mod witnesses;
 
 pub(crate) use self::checker::Checker;
 pub(crate) use self::local_reads::LocalReadView;

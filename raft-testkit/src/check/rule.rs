@@ -103,6 +103,8 @@ pub enum Rule {
     /// Every step of a node is a sequence of actions of the model, which is the algorithm as the paper
     /// states it (Raft figure 2).
     PermittedByModel,
+    /// A witness serves nothing, gets no state, and within its budget keeps what a full voter lacks.
+    WitnessesOnlyKeepTheLog,
 }
 
 /// Which rules are checked. For measurements and for tests of the rules themselves.
@@ -167,6 +169,7 @@ impl Rule {
             Self::RestoredAfterReset => "restored after the reset is durable",
             Self::CompactedAfterApply => "compacted after it is durably applied",
             Self::OneSnapshotTransfer => "one snapshot on its way to a node",
+            Self::WitnessesOnlyKeepTheLog => "witnesses keep the log and no state",
             Self::PermittedByModel => "steps are permitted by the model",
         }
     }
@@ -241,6 +244,9 @@ impl Rule {
             }
             Self::CompactedAfterApply => "only durably applied entries are compacted",
             Self::OneSnapshotTransfer => "a node sends another one at most one snapshot at a time",
+            Self::WitnessesOnlyKeepTheLog => {
+                "a witness serves nothing, and keeps what a full voter lacks"
+            }
             Self::PermittedByModel => "every step of a node is a sequence of actions of the model",
         }
     }
@@ -254,6 +260,7 @@ impl Rule {
             Self::LeaderAppendOnly | Self::LogMatching => "Raft §5.3, figure 3",
             Self::LeaderCompleteness => "Raft §5.4, figure 3",
             Self::StateMachineSafety => "Raft §5.4.3, figure 3",
+            Self::WitnessesOnlyKeepTheLog => "Raft §7; decision 28",
             Self::SameOutputs => "Raft §2",
             Self::TermMonotonic => "Raft §5.1",
             Self::OneVote => "Raft §5.2",

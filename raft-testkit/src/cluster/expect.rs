@@ -159,6 +159,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         if let Some(target) = leader.status.transfer_target {
             return Err(format!("n{} transfers its leadership to n{target}", leader.id));
         }
+        if leader.config.is_witness() {
+            return Err(format!("the witness n{} leads", leader.id));
+        }
         if leader.status.membership.is_joint() {
             return Err(format!("the membership of n{} is joint", leader.id));
         }

@@ -135,10 +135,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         MembershipChange::Set { voters: set(voters), learners: set(learners), nodes }
     }
 
-    fn info_of(&mut self, node: u64) -> MemberInfo {
+    pub(crate) fn info_of(&mut self, node: u64) -> MemberInfo {
         let at = self.slot(node);
         let incarnation = Some(self.nodes[at].config.identity().incarnation);
-        MemberInfo { incarnation, ..MemberInfo::default() }
+        let info = MemberInfo { incarnation, ..MemberInfo::default() };
+        if self.nodes[at].config.is_witness() { info.into_witness() } else { info }
     }
 
     /// Crashes the node, replaces its disk by an empty one and starts it as a new incarnation. It waits

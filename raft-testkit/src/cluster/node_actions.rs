@@ -233,7 +233,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             slot.snapshots.on_restored(snapshot);
             applied = snapshot.last.index;
         }
-        assert!(applied >= base, "a host holds a snapshot of the entries that its log lacks");
+        assert!(
+            applied >= base || slot.config.is_witness(),
+            "a host holds a snapshot of the entries that its log lacks"
+        );
         let now = slot.clock.at(self.now);
         let core = Node::new(slot.config.clone(), recovered, now)?;
         slot.status = core.status();

@@ -58,6 +58,18 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self
     }
 
+    /// Makes a voter or a spare a [witness](raft_core::MemberInfo::into_witness). A spare is added as one.
+    #[must_use]
+    pub fn witness(mut self, node: u64) -> Self {
+        self.assert_not_started();
+        self.settings.witnesses.push(NodeId(node));
+        if self.membership.contains(NodeId(node)) {
+            self.membership = self.membership.clone().with_witness(NodeId(node));
+            self.checker = Checker::new(self.size(), &self.membership);
+        }
+        self
+    }
+
     /// Bootstraps the initial members as hosts do whose configuration requests it at every start: a
     /// node that has lost its disk is bootstrapped again, no incarnation is pinned before a leader
     /// pins it, and the first leader needs every vote ([`FirstElection::EveryVoter`]).

@@ -47,6 +47,7 @@ type ConfigChange = Arc<dyn Fn(&mut raft_core::Settings) + Send + Sync>;
 pub(crate) struct Settings {
     pub(crate) seed: u64,
     pub(crate) timers: Timers,
+    pub(crate) witnesses: Vec<NodeId>,
     pub(crate) config_changes: Vec<ConfigChange>,
     /// Whether an empty store of an initial member is bootstrapped at every start, also after the
     /// loss of its disk.
@@ -77,6 +78,7 @@ impl Default for Settings {
         Self {
             seed: 0,
             timers: Timers::Off,
+            witnesses: Vec::new(),
             config_changes: Vec::new(),
             bootstraps_each_start: false,
             rules: Rules::All,

@@ -136,6 +136,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             return;
         }
         self.checker.select(self.settings.rules);
+        self.checker.witnesses.clone_from(&self.settings.witnesses);
         for at in 0..self.size() {
             let node = self.build(at);
             self.nodes.push(node);
@@ -230,7 +231,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         for adjust in &self.settings.config_changes {
             adjust(&mut settings);
         }
-        Config::new(identity, seed, settings).expect("the settings are valid")
+        let config = Config::new(identity, seed, settings).expect("the settings are valid");
+        if self.settings.witnesses.contains(&id) { config.into_witness() } else { config }
     }
 
     /// Whether the nodes are whole nodes, which execute the effects of their cores themselves.

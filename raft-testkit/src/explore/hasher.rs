@@ -45,7 +45,8 @@ impl Hasher {
         let SimNode { id, core, store, liveness, disk_completion, .. } = node;
         let writes: Vec<_> = node.persists.iter().map(|(change, _)| change).collect();
         let reads: Vec<_> = node.fetches.iter().map(|(request, _)| request).collect();
-        let value = (id, core, store, liveness, disk_completion, writes, reads);
+        let value =
+            (id, node.config.is_witness(), core, store, liveness, disk_completion, writes, reads);
         self.hash_with(&value, node.last_reported.get())
     }
 

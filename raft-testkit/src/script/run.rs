@@ -78,6 +78,10 @@ impl Scenario {
         if let Some(entries) = options.keep {
             cluster = cluster.keep(entries);
         }
+        if let Some(bytes) = options.follower_bytes {
+            cluster = cluster.config(move |it| it.compaction.follower_bytes_max = bytes);
+        }
+        cluster = options.witnesses.iter().copied().fold(cluster, Cluster::witness);
         #[cfg(feature = "nodes")]
         if options.has_whole_nodes {
             cluster = cluster.whole_nodes();

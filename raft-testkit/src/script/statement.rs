@@ -18,6 +18,8 @@ pub(super) struct ClusterOptions {
     pub(super) nodes: usize,
     /// Nodes that are not members when the cluster starts.
     pub(super) spares: usize,
+    pub(super) witnesses: Vec<u64>,
+    pub(super) follower_bytes: Option<u64>,
     /// Whether empty stores of initial members are bootstrapped at every start.
     pub(super) bootstraps_each_start: bool,
     pub(super) timers: Timers,
@@ -40,6 +42,8 @@ impl Default for ClusterOptions {
         Self {
             nodes: 3,
             spares: 0,
+            witnesses: Vec::new(),
+            follower_bytes: None,
             bootstraps_each_start: false,
             timers: Timers::Off,
             pre_vote: true,

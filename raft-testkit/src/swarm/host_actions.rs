@@ -62,7 +62,10 @@ impl Run {
         // A learner whose incarnation is not known is not protected from the loss of its disk.
         let may_add = membership.contains(node) || self.plan.wipes == Frequency::Never;
         let change = match self.prng.below(7) {
-            0 if may_add => MembershipChange::AddLearner { node, info: MemberInfo::default() },
+            0 if may_add => MembershipChange::AddLearner {
+                node,
+                info: MemberInfo { incarnation: None, ..self.cluster.info_of(node.get()) },
+            },
             1 if !is_learner => MembershipChange::Promote { node, when: PromoteWhen::Now },
             2 if !membership.voters.contains(&node) => MembershipChange::Demote { node },
             3 if !membership.contains(node) => MembershipChange::Remove { node },

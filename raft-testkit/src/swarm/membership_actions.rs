@@ -141,7 +141,15 @@ impl Run {
             let keeps = |member: NodeId| member.get() != node && !self.is_lost(membership, member);
             let mut promoted = membership.clone();
             promoted.voters.extend(membership.learners.iter().filter(|&&learner| !keeps(learner)));
-            membership.is_quorum(keeps) && promoted.is_quorum(keeps)
+            // The loss of the only full copy stops a cluster.
+            let is_copy = |voter| {
+                !keeps(voter)
+                    || membership.is_witness(voter)
+                    || self.cluster.checker.holds_position(slot_of(voter))
+            };
+            membership.is_quorum(keeps)
+                && promoted.is_quorum(keeps)
+                && membership.voters.union(&membership.outgoing).copied().all(is_copy)
         };
         let possible = self.cluster.checker.possible_memberships();
         let pending = self.requested_members.iter().filter(|(request, _)| {

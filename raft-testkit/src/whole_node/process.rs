@@ -97,21 +97,23 @@ impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
         let builder = Node::builder()
             .queues(queues)
             .snapshots((options.snapshot_options)(identity.node.get(), snapshots));
-        let builder = (options.builder)(identity.node.get(), builder)
-            .simulated(self.host.clone())
-            .config(config)
-            .store(self.store.clone())
-            .state_machine(self.machine.clone())
-            .connect(move |own| {
-                inbox.get_or_init(|| own);
-                Ok(SimulatedTransport(
-                    move |call| {
-                        events.report(HostEvent::Transport(Box::new(call)));
-                        true
-                    },
-                    Duration::ZERO,
-                ))
-            });
+        let mut builder = (options.builder)(identity.node.get(), builder);
+        if !config.is_witness() {
+            builder = builder.state_machine(self.machine.clone());
+        }
+        let builder =
+            builder.simulated(self.host.clone()).config(config).store(self.store.clone()).connect(
+                move |own| {
+                    inbox.get_or_init(|| own);
+                    Ok(SimulatedTransport(
+                        move |call| {
+                            events.report(HostEvent::Transport(Box::new(call)));
+                            true
+                        },
+                        Duration::ZERO,
+                    ))
+                },
+            );
         let events = self.events.clone();
         self.host.machine.set_history(options.has_history);
         self.host.machine.start_at_once();

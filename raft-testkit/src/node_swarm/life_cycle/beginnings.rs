@@ -109,6 +109,9 @@ impl Operator {
         }
         site.step("recoveries", format_args!("recovers {member}"));
         let backup = match self.salvage(member).await {
+            Ok(_) if site.is_witness(member) => {
+                return site.violate("nobody is restored from a witness", &member.to_string());
+            }
             Ok(state) => Backup::of(state),
             // A member without a write has nothing to salvage.
             Err(_) if site.has_only_first_state(member) => {

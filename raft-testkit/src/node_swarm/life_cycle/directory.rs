@@ -94,7 +94,9 @@ impl Directory {
     }
 
     fn read_writes(&self, group: GroupId) -> Result<Vec<u64>, BoxError> {
-        let Some(mut log) = self.open(group)? else { return Ok(Vec::new()) };
+        let log =
+            self.open(group)?.filter(|it| !raft_server_node::is_witness_store(&*it.snapshots));
+        let Some(mut log) = log else { return Ok(Vec::new()) };
         let (terms, stored) = (&log.recovered.terms, log.snapshots.list());
         let (mut writes, mut read) = match stored.iter().rfind(|it| terms.contains(it.last)) {
             Some(snapshot) => (writes_of(&*log.snapshots, snapshot.last)?, snapshot.last),

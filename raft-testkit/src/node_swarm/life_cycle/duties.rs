@@ -81,6 +81,14 @@ impl Site {
         };
         let is_healthy =
             membership.is_quorum(|node| own().any(|it| it.member.node == node && is_admitted(it)));
+        let is_voter = |it: &Seen| membership.voters.contains(&it.member.node) && is_admitted(it);
+        let (witnesses, full): (Vec<&Seen>, Vec<&Seen>) =
+            own().copied().filter(|it| is_voter(it)).partition(|it| self.is_witness(it.member));
+        // Beyond the budget of a witness only one full member can go on.
+        let can_help = |witness: &&Seen| {
+            full.iter().any(|it| it.raft.commit_index.next() >= witness.raft.first_index)
+        };
+        let is_healthy = is_healthy && witnesses.iter().all(can_help);
         let length = self.state().ledger.length(history);
         (is_healthy && *lengths.entry(history).or_insert(length) == length)
             .then(|| (MAJORITY_SERVES, format!("history {history} acknowledges no write")))

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use raft_core::{Effect, Input, Message, Node, NodeId};
+use raft_core::{Body, Effect, Input, Message, Node, NodeId};
 use raft_server_node::{HistoryId, HistoryStatus, NodeHandle, Yielded};
 use tokio::time::sleep;
 
@@ -128,10 +128,27 @@ impl Site {
 }
 
 impl Harness for Listener {
-    fn core_stepped(&self, _clock: Duration, input: &Input, _effects: &[Effect], _core: &Node) {
+    fn core_stepped(&self, _clock: Duration, input: &Input, _effects: &[Effect], core: &Node) {
         let (Some(site), member) = (self.0.upgrade(), self.1) else { return };
         if let Input::Message(message) = input {
             site.on_message(member, message);
+            if matches!(message.body(), Body::TimeoutNow(_))
+                && core.membership().is_witness(message.from)
+            {
+                site.count("handovers of witnesses");
+            }
+            let is_other_kind =
+                core.membership().is_witness(member.node) != site.is_witness(member);
+            if is_other_kind
+                && core.membership().incarnation(member.node)
+                    == Some(core.config().identity().incarnation)
+                && core.membership().is_voter(member.node)
+            {
+                site.violate(
+                    "voters are of the kind that their membership states",
+                    &member.to_string(),
+                );
+            }
         } else if let Input::ChangeMembership(request) = input
             && request.change.record().is_some()
             && site.shared.one_in(4)

@@ -106,6 +106,9 @@ impl Operator {
             let identity = site.handle(member).map(|it| it.identity());
             let incarnation = identity.map(|it| it.incarnation).filter(|_| site.shared.one_in(2));
             let info = MemberInfo { incarnation, ..MemberInfo::default() };
+            let is_mistaken = site.setup.has_witnesses && site.shared.one_in(8);
+            let info =
+                if site.is_witness(member) == is_mistaken { info } else { info.into_witness() };
             let asked_at = site.shared.elapsed();
             if !self.change(&leader, MembershipChange::AddLearner { node, info }).await {
                 // Another leader may undo the addition, which removes the node.

@@ -70,11 +70,24 @@ impl Site {
     pub(super) async fn join(self: &Arc<Self>, member: Member) {
         if let Some(Process::Host(host)) = self.process(member.node)
             && !host.groups().contains(&member.group)
-            && let Err(error) =
-                host.create(member.group, Start::join(), List::new(self, member)).await
+            && let Err(error) = self.create(&host, member, Start::join()).await
         {
             self.violate(STARTS, &format!("{member} does not: {error:?}"));
         }
+    }
+
+    async fn create(
+        self: &Arc<Self>,
+        host: &GroupHost,
+        member: Member,
+        start: Start,
+    ) -> Result<(), BoxError> {
+        if self.is_witness(member) {
+            host.create_witness(member.group, start).await?;
+        } else {
+            host.create(member.group, start, List::new(self, member)).await?;
+        }
+        Ok(())
     }
 
     async fn start_node(self: &Arc<Self>, launch: Launch) -> Result<(), BoxError> {
@@ -88,9 +101,13 @@ impl Site {
             .peers(self.peers(&configuration.founders))
             .store(log)
             .snapshots(SnapshotOptions::shared(snapshots.of_group(group, incarnation)?))
-            .state_machine(List::new(self, member))
             .simulated(machine.with(Listener(Arc::downgrade(self), member)))
             .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        builder = if self.is_witness(member) {
+            builder.witness()
+        } else {
+            builder.state_machine(List::new(self, member))
+        };
         if let Some(time) = self.setup.established_after {
             builder = builder.established_after(time);
         }
@@ -164,7 +181,7 @@ impl Site {
                 Way::Bootstrap(founders, None) => Start::empty(founders),
                 Way::Join => Start::join(),
             };
-            host.create(group, start, List::new(self, member)).await?;
+            self.create(&host, member, start).await?;
         }
         Ok(())
     }
@@ -198,7 +215,11 @@ impl Site {
         if founders.is_empty() {
             return Way::Join;
         }
-        let (voters, replica) = (Membership::of_voters(founders.clone()), state.replica(member));
+        let witnesses =
+            founders.iter().copied().filter(|&node| self.is_witness(Member { node, ..member }));
+        let voters =
+            witnesses.fold(Membership::of_voters(founders.clone()), Membership::with_witness);
+        let replica = state.replica(member);
         if replica.incarnation.is_none() {
             let (first_state, token) =
                 (backup.as_ref().map(|it| it.writes.len()), configuration.token);

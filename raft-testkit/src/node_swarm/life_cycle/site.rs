@@ -17,6 +17,7 @@ use crate::node_swarm::counts::Counts;
 use crate::node_swarm::machines::Machines;
 use crate::node_swarm::observers::Observers;
 use crate::node_swarm::shared::Shared;
+use crate::seeds::WITNESS_SEEDS;
 
 const MACHINES: u64 = 5;
 /// By how much the incarnation of a new directory is later: more than a group is created in one.
@@ -29,6 +30,7 @@ pub(super) struct Setup {
     pub(super) has_hosts: bool,
     /// Whether the operator puts back old copies of directories.
     pub(super) has_old_copies: bool,
+    pub(super) has_witnesses: bool,
     pub(super) first_election: FirstElection,
     /// Whether a founder lists all machines as peers, or only the founders.
     pub(super) lists_all: bool,
@@ -106,6 +108,7 @@ impl Setup {
         Self {
             has_hosts: seed % 3 == 2,
             has_old_copies: seed % 5 == 4,
+            has_witnesses: WITNESS_SEEDS.contains(&seed),
             first_election: shared.random(|prng| *prng.pick(&elections)),
             lists_all: shared.one_in(2),
             established_after: shared.one_in(4).then(|| shared.millis(0..20_000)),
@@ -139,6 +142,11 @@ impl Site {
         let of_group =
             |group| self.machines.ids().into_iter().map(move |node| Member { node, group });
         self.groups().flat_map(of_group).collect()
+    }
+
+    /// A host is a witness in at most one of its groups.
+    pub(super) const fn is_witness(&self, Member { node, group }: Member) -> bool {
+        self.setup.has_witnesses && node.get() + group.get() == 3
     }
 
     pub(super) fn process(&self, node: NodeId) -> Option<Process> {

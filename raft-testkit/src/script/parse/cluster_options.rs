@@ -48,6 +48,8 @@ pub(in crate::script) fn cluster_options(
             "whole_nodes" => options.has_whole_nodes = true,
             "spares" => options.spares = tokens.count("a number of nodes")?,
             "keep" => options.keep = Some(tokens.number("a number of entries")?),
+            "follower_bytes" => options.follower_bytes = Some(tokens.number("a number of bytes")?),
+            "witness" => options.witnesses.push(tokens.number("a node")?),
             "retry" => options.apply_failure = ApplyFailurePolicy::Retry,
             "halt" => options.apply_failure = ApplyFailurePolicy::Halt,
             "seed" => options.seed = tokens.number("a seed")?,

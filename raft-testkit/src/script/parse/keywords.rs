@@ -70,6 +70,7 @@ pub(super) const STATEMENTS: &[&str] = &[
 /// The options of `cluster`.
 pub(super) const OPTIONS: &[&str] = &[
     "bootstrap",
+    "follower_bytes",
     "follower_proposals",
     "follower_reads",
     "halt",
@@ -82,6 +83,7 @@ pub(super) const OPTIONS: &[&str] = &[
     "timers",
     "whole_nodes",
     "window",
+    "witness",
 ];
 
 /// The first word of every change of the membership.
