@@ -28,6 +28,16 @@ groups:
           summary: "Cluster {{ $labels.cluster }} is down to {{ $value }} voters, and stops if another one fails"
           runbook: docs/operating/runbooks.md#node-down
 
+      - alert: RaftOneFullCopy
+        expr: |
+          min by (cluster) (raft_full_copies{job="raft-server"}) < 2
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has one full copy of its data, and stops if its leader fails"
+          runbook: docs/operating/witnesses.md#one-full-copy
+
       - alert: RaftNodeDown
         expr: |
           up{job="raft-server"} == 0

@@ -256,3 +256,28 @@ async fn service_and_key_value_server_refuse_what_belongs_to_the_other() {
         assert!(failure.to_string().contains("another program"), "{failure}");
     }
 }
+
+/// Sessions need an agreement of the members, which a witness must not hold up.
+#[tokio::test]
+async fn witness_opens_no_state_machine_and_its_clients_reach_the_full_member() {
+    let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
+    let roles =
+        "roles = [{ clients = ['web'], command = true }, { clients = ['ops'], administer = true }]";
+    let mut witness = site.config(ProgramKind::Typed, roles).unwrap();
+    let [peer, client] = Vec::from_iter(ports.udp())[..] else { panic!("two ports") };
+    witness.members.push(format!("2={peer}/{client}").parse().unwrap());
+    witness.witnesses = vec![1];
+    let mut full = witness.clone();
+    (full.node, full.data_dir) = (NodeId(2), site.directory.path().join("full"));
+    (full.listen.peer, full.listen.client) = (peer, Some(client));
+    full.tls = Some(site.issue("full", &PeerIdentity::Node { cluster: CLUSTER, node: full.node }));
+    let unopened = Service::<InMemory<Sum>>::new(|_| Err("it is opened".into()));
+    let _witness = unopened.start(witness, Surroundings::default()).await.unwrap();
+    let _full = service().start(full, Surroundings::default()).await.unwrap();
+
+    let [web, ops] = ["web", "ops"].map(|name| site.client::<Sum>(name));
+    assert_eq!(web.propose(&Command::Add(2)).await.unwrap(), 2);
+    let now = raft_server::kv::protocol::RecordedMoment::Now;
+    refused(web.client().recording(&site.address(), now).await, "lacks the right");
+    ops.client().recording(&site.address(), now).await.unwrap();
+}

@@ -114,7 +114,7 @@ class Faults:
     # The growth of the store is predicted from all samples since the start, so it comes first.
     NAMES = ["full_store", "crashes", "partition", "certificate", "authority", "file_descriptors", "slow_network",
              "slow_disk", "slow_store", "stalled_disk", "failing_snapshots", "lost_disk", "old_copy", "elections",
-             "other_history", "damaged_store", "full_disk"]
+             "other_history", "damaged_store", "one_full_copy", "full_disk"]
 
     def __init__(self, trial, cluster, single):
         self.trial, self.cluster, self.nodes, self.single = trial, cluster, cluster.nodes, single
@@ -306,6 +306,21 @@ class Faults:
         fetch(f"http://{self.nodes[1].address}:2379/v3/maintenance/alarm", json.dumps(disarm).encode())
         self.start_empty(3)
         self.admit(3)
+
+    def one_full_copy(self):
+        self.add_again("1i witnesses = [3]", "--witness")
+        self.nodes[2].crash()
+        self.fires("RaftOneFullCopy")
+        self.nodes[2].shell("systemctl start raft-server")
+        self.await_end("RaftOneFullCopy")
+        self.add_again("/^witnesses/d", "--promote")
+
+    def add_again(self, edit, flag):
+        """Removes node 3, edits its configuration, and adds it without data."""
+        self.cluster.operator.shell("raft-server members remove 3")
+        self.nodes[3].shell(f"systemctl stop raft-server; sed -i '{edit}' /etc/raft-server/node.toml")
+        self.start_empty(3)
+        self.cluster.operator.shell(f"raft-server members add 3=10.0.0.3:7000/10.0.0.3:7001 {flag}")
 
     def start_empty(self, node):
         self.nodes[node].new_disk()

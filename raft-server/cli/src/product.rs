@@ -29,6 +29,9 @@ impl Product for KeyValueServer {
     }
 
     async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {
+        if config.is_witness() {
+            return raft_server_daemon::start_witness(config, around).await;
+        }
         let mut environment = Environment::default();
         environment.log_level = around.log_level;
         Ok(raft_server_daemon::start(config, environment).await?.into_running())

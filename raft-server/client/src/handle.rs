@@ -340,7 +340,24 @@ impl Client {
             Err(Error::MembershipNotChanged { reason }) if reason.contains(QUORUM_AT_RISK) => {}
             ended => return ended,
         }
-        let call = Call::ForceMembershipChange { change, if_version };
+        self.change_by_call(Call::ForceMembershipChange { change, if_version }).await
+    }
+
+    /// As [`change_membership`](Self::change_membership) with [`MemberChange::Add`], for a node that runs as a witness. It
+    /// votes once it is promoted.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] when the change is refused. [`Error::Unknown`] when the response was lost, or the request has reached
+    /// a node of release 0.1.2 or earlier.
+    pub async fn add_witness(
+        &self,
+        change: MemberChange,
+        if_version: Option<LogIndex>,
+    ) -> Result<LogIndex, Error> {
+        self.change_by_call(Call::AddWitness { change, if_version }).await
+    }
+
+    async fn change_by_call(&self, call: Call) -> Result<LogIndex, Error> {
         let (reply, _) = self.reply(call, RetrySafety::Unsafe).await?;
         let Reply::MembershipChanged(version) = reply else { return Err(other_reply(&reply)) };
         Ok(version)

@@ -27,4 +27,5 @@ mod telemetry;
 pub use raft_server_operations::config;
 pub use raft_server_operations::process::exit::Failure;
 pub use raft_server_operations::server::Connect;
+pub use raft_server_operations::server::start_witness;
 pub use server::{AdjustPort, Data, Environment, Server, start};

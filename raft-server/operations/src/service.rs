@@ -113,11 +113,15 @@ impl<M: Versioned> Service<M> {
         self
     }
 
-    /// Starts a node, with a configuration from [`load_for`](crate::config::load_for).
+    /// Starts a node, with a configuration from [`load_for`](crate::config::load_for). A witness opens no state
+    /// machine, and runs no tasks.
     ///
     /// # Errors
     /// When the data, a certificate or a port cannot be used.
     pub async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {
+        if config.is_witness() {
+            return server::start_witness(config, around).await;
+        }
         let open = async {
             let (mut node, machine) = Directory::open(&config, self.clone()).await?;
             node.builder = node.builder.managed(machine.cluster(config.cluster));

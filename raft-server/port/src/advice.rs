@@ -6,6 +6,8 @@ use raft_server_protocol::program_name::PROGRAM;
 /// Whose commands an operator uses.
 pub(super) enum Advice {
     Native,
+    /// Those of `Native`, at a witness.
+    Witness,
     /// The native port is closed.
     Etcd,
 }
@@ -19,13 +21,16 @@ impl HostInsight for Advice {
             "this member has lost its data, and the cluster waits for the earlier data directory";
         let outside = "this node is not a member: it was removed, or is not added yet; stop it";
         Some(match (self, exclusion) {
-            (Self::Native, Exclusion::DataLost { node, incarnation }) => format!(
+            (Self::Native | Self::Witness, Exclusion::DataLost { node, incarnation }) => format!(
                 "{lost}: run `{PROGRAM} members replace {node} --incarnation {incarnation}`, then `{PROGRAM} \
                  members promote {node}`; if a majority has lost its data, run `{PROGRAM} recover` at a member \
                  that has kept it"
             ),
             (Self::Native, Exclusion::NotAMember { node }) => {
                 format!("{outside}, or run `{PROGRAM} members add {node}=PEER/CLIENT`")
+            }
+            (Self::Witness, Exclusion::NotAMember { node }) => {
+                format!("{outside}, or run `{PROGRAM} members add {node}=PEER/CLIENT --witness`")
             }
             (Self::Etcd, Exclusion::DataLost { node, .. }) => format!(
                 "{lost}: run `etcdctl member remove {:x}` and `etcdctl member add`, and start it as that command \

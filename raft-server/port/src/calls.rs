@@ -18,6 +18,8 @@ use crate::error::{ConnectionError, REQUEST_TIMEOUT};
 const CALL_BYTES_MIN: usize = 8 << 10;
 /// The longest call that is read before it has space.
 const SHORT_CALL_BYTES_MAX: usize = 16;
+/// How long an action of an administrator may take, by default.
+pub(crate) const ACTION_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The rights of one client, and the calls that only its state machine has.
 pub trait CallHandler: Sync {
@@ -33,7 +35,7 @@ pub trait CallHandler: Sync {
         &self,
         action: &'static str,
     ) -> impl Future<Output = Result<Duration, Reply>> + Send {
-        async move { self.permit(action).map(|_| Duration::from_secs(5)) }
+        async move { self.permit(action).map(|_| ACTION_TIME_MAX) }
     }
 
     /// Serves any other call, and returns its last reply. `_space` is its share of the client's budget.
@@ -97,6 +99,13 @@ impl<'a, H: CallHandler> Calls<'a, H> {
             {
                 let permit = handler.permit_now("change the members");
                 Ok(Box::pin(admin.force(change, if_version, permit)).await)
+            } else if let Some(admin) = admin
+                && let Call::AddWitness { change, if_version } = call
+            {
+                match Box::pin(handler.permit_now("change the members")).await {
+                    Ok(_) => Ok(Box::pin(admin.add_witness(change, if_version)).await),
+                    Err(denied) => Err(denied),
+                }
             } else if let Some(admin) = admin
                 && let Call::Recording(moment) = call
             {

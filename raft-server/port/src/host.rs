@@ -1,31 +1,37 @@
-//! A host of many groups as the application of a client port.
+//! The client ports that serve only operators: of a host of many groups, and of a witness.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use raft_server_node::NodeHandle;
 use raft_server_protocol::roles::{Role, name_of};
 use raft_server_protocol::wire::{
     AnyRequest, Call, FrameError, HostCall, Refusal, Reply, RequestBody, ResponseBody,
 };
 use raft_transport_quic::tls::PeerIdentity;
 
-use crate::admin::{Saves, invalid};
+use crate::admin::{Administration, Saves, invalid};
 use crate::budgets::{ConnectionBudget, MessageBudgets, Share};
-use crate::calls::CallHandler;
+use crate::calls::{ACTION_TIME_MAX, CallHandler};
 use crate::config::PortConfig;
 use crate::connection::{Accepted, Application};
 use crate::error::{ClientApiError, ConnectionError};
 use crate::in_flight::{ChargedResponse, Requests, Served};
 use crate::listener::Port;
+use crate::monitor::ClientApiMonitor;
 use crate::replies::Replies;
 use crate::rights::check_right;
 use crate::subject::{Selected, ServedHost, Subject};
 
 const NOT_SERVED: &str = "this port only administers a host of groups: check the endpoints";
+const WITNESS: &str = "it is a witness, which has no state and serves no client: use a full member";
+const NO_ROLES: &str =
+    "permission denied: a witness knows no users, so it needs [[roles]] that grant `administer`";
 
 impl Port {
     /// Opens the port for the operators of a host. A client that selects a group administers that group as a single node.
@@ -39,13 +45,30 @@ impl Port {
         roles: Vec<Role>,
     ) -> Result<Self, ClientApiError> {
         let subject = Subject::Host(Arc::clone(&host), Saves::new(config.network.clone()));
-        let application = Arc::new(HostPort { host, roles, budgets: config.budgets() });
+        let application = Arc::new(HostPort { host: Some(host), roles, budgets: config.budgets() });
         Self::start_for(config, || (subject, application, ())).map(|(port, ())| port)
+    }
+
+    /// Opens the port of a witness, which reports on itself and changes nothing in its cluster. Its log level and its
+    /// recordings need a role with the right to administer.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub fn of_witness(
+        config: &PortConfig,
+        node: NodeHandle,
+        roles: Vec<Role>,
+    ) -> Result<(Self, ClientApiMonitor), ClientApiError> {
+        let admin = Administration::new(config.clone(), node, Saves::new(config.network.clone()));
+        let port = HostPort { host: None, roles, budgets: config.budgets() };
+        let monitor = ClientApiMonitor::new(Arc::clone(port.budgets.usage()), Arc::default());
+        Self::start(config, || (Arc::new(admin), Arc::new(port), monitor))
     }
 }
 
 struct HostPort {
-    host: Arc<dyn ServedHost>,
+    /// `None` at a witness.
+    host: Option<Arc<dyn ServedHost>>,
     roles: Vec<Role>,
     budgets: MessageBudgets,
 }
@@ -76,6 +99,7 @@ impl Requests for InFlight<'_> {
         self.1.push(Box::pin(async move {
             let (id, response) = match request {
                 AnyRequest::Native(it) => (it.id, client.respond(it.body).await),
+                AnyRequest::Typed(id, _) if client.port.host.is_none() => (id, not_at_witness()),
                 AnyRequest::Typed(id, _) => (id, (invalid(&NOT_SERVED), None)),
             };
             drop(space);
@@ -96,22 +120,28 @@ impl CallHandler for Client<'_> {
         Ok(format!("certificate {}", name_of(self.identity)))
     }
 
+    async fn permit_now(&self, action: &'static str) -> Result<Duration, Reply> {
+        self.host()?;
+        self.permit(action).map(|_| ACTION_TIME_MAX)
+    }
+
     async fn serve(
         &self,
         call: Call,
         _space: &mut Option<Share>,
         _replies: &mut Replies<'_>,
     ) -> Result<Option<Reply>, ConnectionError> {
+        let Ok(host) = self.host() else { return Ok(self.host().err()) };
         Ok(Some(if let Call::Host(call) = call {
             let only_reads = matches!(call, HostCall::Groups { .. });
             match self.permit("operate the host") {
                 Err(denied) if !only_reads => denied,
-                Ok(_) | Err(_) => self.port.host.call(call).await,
+                Ok(_) | Err(_) => host.call(call).await,
             }
         } else if self.selected.group.is_some() && self.selected.admin.is_none() {
             Reply::Unavailable(self.without_member().to_string())
         } else if call == Call::Overview {
-            self.port.host.overview().await
+            host.overview().await
         } else {
             Reply::Invalid(NOT_SERVED.to_owned())
         }))
@@ -119,13 +149,23 @@ impl CallHandler for Client<'_> {
 }
 
 impl Client<'_> {
+    fn host(&self) -> Result<&dyn ServedHost, Reply> {
+        self.port.host.as_deref().ok_or_else(|| Reply::Unavailable(WITNESS.to_owned()))
+    }
+
     async fn respond(&self, body: RequestBody) -> ChargedResponse {
+        use RequestBody::{Explain, Members, Membership, Ping, Status};
+        if self.port.host.is_none()
+            && !matches!(body, Explain | Members | Membership | Ping | Status)
+        {
+            return not_at_witness();
+        }
         if let Some(Err(denied)) = body.administration().map(|_| self.may_administer()) {
             return (ResponseBody::Refused(denied), None);
         }
         match &self.selected.admin {
             Some(admin) => admin.respond(&body, self.identity, &self.budget).await,
-            None if body == RequestBody::Ping => (ResponseBody::Pong, None),
+            None if body == Ping => (ResponseBody::Pong, None),
             None => (ResponseBody::Refused(self.without_member()), None),
         }
     }
@@ -143,6 +183,9 @@ impl Client<'_> {
     }
 
     fn may_administer(&self) -> Result<(), Refusal> {
+        if self.port.host.is_none() && self.port.roles.is_empty() {
+            return Err(Refusal::Invalid { reason: NO_ROLES.to_owned() });
+        }
         check_right(
             &self.port.roles,
             &name_of(self.identity),
@@ -151,4 +194,9 @@ impl Client<'_> {
             "grant it in the roles of every host",
         )
     }
+}
+
+/// Clients of every release turn to another node after this refusal.
+fn not_at_witness() -> ChargedResponse {
+    (ResponseBody::Refused(Refusal::Unreadable { reason: WITNESS.to_owned() }), None)
 }

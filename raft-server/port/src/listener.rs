@@ -105,7 +105,9 @@ impl Port {
                 tokio::spawn(redirect_while_short_of_space(space, admin.node.clone()))
                     .abort_handle()
             });
-            admin.node.add_insight(Arc::new(if config.is_open {
+            admin.node.add_insight(Arc::new(if admin.node.is_witness() {
+                Advice::Witness
+            } else if config.is_open {
                 Advice::Native
             } else {
                 Advice::Etcd

@@ -47,4 +47,5 @@ mod status_watch;
 mod supervisor;
 pub(crate) mod tls_files;
 mod without_udp;
+mod witnesses;
 mod writers;

@@ -122,7 +122,8 @@ fn import_as(
             let locked: &[u8] = if has_locked { b"locked" } else { b"" };
             let hash = member.map_or_else(|| snapshot.hash().to_vec(), |it| it.hash());
             let source = [&hash[..], mark, locked].concat();
-            let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &source);
+            let fingerprint =
+                imported_fingerprint(&config.full_members(), skipped_revisions, &source);
             let (last, origin) = (summary.applied, Origin::of(&fingerprint.to_be_bytes()));
             let beginning = Beginning {
                 last,

@@ -7,7 +7,7 @@ use raft_core::FollowerProposals;
 use raft_server_node::NodeHandle;
 use raft_server_operations::certificates::key_sizes;
 use raft_server_operations::config::Config;
-use raft_server_operations::process::exit::Failure;
+use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::{
     self, Directory, Prepared, Running, Surroundings, client_api_failure,
 };
@@ -64,6 +64,9 @@ impl Server {
 /// # Errors
 /// When a certificate, the data or a port cannot be used.
 pub async fn start(config: Config, environment: Environment) -> Result<Server, Failure> {
+    if config.is_witness() {
+        return Err(Failure::new(Exit::Config, "a witness has no store: call `start_witness`"));
+    }
     let Environment { log_level, tls, data, space, network, transport, seed, adjust_port } =
         environment;
     key_sizes::warning(&config).inspect(|warning| tracing::warn!(target: TARGET, "{warning}"));

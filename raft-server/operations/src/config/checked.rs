@@ -47,6 +47,8 @@ pub struct Config {
     pub(crate) confirmed_history: Option<raft_server_node::HistoryId>,
     /// The members, ascending, with distinct ids and addresses; this node is one of them.
     pub members: Vec<Member>,
+    /// The ids of the members that are witnesses.
+    pub witnesses: Vec<u64>,
     /// The addresses of the sockets.
     pub listen: Listen,
     /// The port for clients of etcd.
@@ -99,6 +101,16 @@ impl Config {
         } else {
             LogStoreKind::RocksDb
         })
+    }
+
+    /// Whether this node is a witness.
+    pub fn is_witness(&self) -> bool {
+        self.witnesses.contains(&self.node.get())
+    }
+
+    /// The members that are no witnesses.
+    pub fn full_members(&self) -> Vec<Member> {
+        self.members.iter().filter(|it| !self.witnesses.contains(&it.id)).cloned().collect()
     }
 
     /// The ids of the members.

@@ -5,6 +5,7 @@
 pub(super) enum Kind {
     ClusterId,
     Number,
+    Numbers,
     Bytes,
     Duration,
     Boolean,
@@ -32,6 +33,7 @@ impl Kind {
         match self {
             Self::ClusterId => "HEX",
             Self::Number => "N",
+            Self::Numbers => "N,...",
             Self::Bytes => "BYTES",
             Self::Duration => "DURATION",
             Self::Boolean => "BOOL",
@@ -69,6 +71,7 @@ impl Kind {
             Self::List => "array of strings, or comma-separated string",
             Self::CompactionMode => "string",
             Self::Number => "integer",
+            Self::Numbers => "array of integers",
             Self::Bytes => "size",
             Self::Retention => "duration or integer",
             Self::Duration => "duration",

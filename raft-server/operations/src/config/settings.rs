@@ -143,6 +143,10 @@ settings! {
         /// write ID=PEER.
         members: Members, "RAFT_SERVER_MEMBERS", Members, required,
             format!("1 to {MEMBERS_MAX} members, with distinct ids above 0 and distinct addresses");
+        /// The ids of the `members` that are witnesses. A witness votes and stores the recent log, but has no state and
+        /// serves no client. Use the same list on every node. A data directory keeps the kind that it was created with.
+        #[arg(value_delimiter = ',')]
+        witnesses: Vec<u64>, "RAFT_SERVER_WITNESSES", Numbers, text("none"), "at most half of the ids in `members`";
     }
     "Network" {
         /// The address to listen on for other nodes (UDP, and also TCP with `tcp_fallback`).
@@ -414,7 +418,7 @@ settings! {
         compaction_kept_bytes: Size, "RAFT_SERVER_COMPACTION_KEPT_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.compaction.kept_bytes_max)), "0 or more";
         /// How much log the leader holds back from compaction for a follower that is behind. A follower that is further
-        /// behind gets a snapshot.
+        /// behind gets a snapshot. This is also how much log a witness keeps for such a follower.
         compaction_follower_bytes: Size, "RAFT_SERVER_COMPACTION_FOLLOWER_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.compaction.follower_bytes_max)),
             "at least `compaction_kept_bytes`";

@@ -51,6 +51,15 @@ pub fn open(
     })
 }
 
+/// Opens the log of a witness. That is usually short, so small segments save most of the space.
+pub(crate) fn open_of_witness(
+    directory: &Path,
+    identity: Identity,
+) -> Result<Box<dyn LogStore>, OpenError> {
+    let options = FileLogOptions { segment_bytes: 4 << 20, ..FileLogOptions::default() };
+    Ok(Box::new(FileLogStore::open(directory, identity, options)?))
+}
+
 /// A warning if the log is in RocksDB although the setting is `files`. The reverse needs none: the setting may be
 /// absent.
 pub(crate) fn other_store(directory: &Path, setting: Option<LogStoreKind>) -> Option<String> {

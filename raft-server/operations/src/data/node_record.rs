@@ -36,6 +36,8 @@ const MEMBER: &str = "member_directory";
 const RUN: &str = "run";
 /// The fact that the last start had `--force-new-cluster`.
 const FORCED: &str = "forced";
+/// The fact that the node is a witness.
+const WITNESS: &str = "witness";
 /// Held while a running node changes its record.
 static UPDATE: Mutex<()> = Mutex::new(());
 
@@ -74,6 +76,8 @@ pub struct NodeRecord {
     pub run: u64,
     /// Whether the last start with etcd's flags had `--force-new-cluster`. That flag has no effect while this holds.
     pub is_forced: bool,
+    /// Whether the node is a witness. It never changes.
+    pub is_witness: bool,
 }
 
 impl NodeRecord {
@@ -121,6 +125,7 @@ impl NodeRecord {
             self.member.map(|member| (MEMBER, member.to_string())),
             (self.run > 0).then(|| (RUN, format!("{:x}", self.run))),
             self.is_forced.then(|| (FORCED, "yes".to_owned())),
+            self.is_witness.then(|| (WITNESS, "yes".to_owned())),
         ];
         let facts = facts.into_iter().flatten();
         file(data_dir).write_record(&IdentityRecord {
@@ -192,6 +197,7 @@ impl NodeRecord {
             member: record.fact(MEMBER).map(member).transpose()?,
             run: record.fact(RUN).map_or(Ok(0), |hex| number(RUN, hex))?,
             is_forced: record.fact(FORCED).is_some(),
+            is_witness: record.fact(WITNESS).is_some(),
         })
     }
 }
@@ -268,6 +274,7 @@ mod tests {
             member: None,
             run: 0,
             is_forced: false,
+            is_witness: false,
         }
     }
 

@@ -51,6 +51,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         log: log(&status),
         transfers: status.transfers.iter().map(|it| transfer(raft.node, it)).collect(),
         followers: raft.progress.iter().map(|it| follower(it, &peers)).collect(),
+        full_copies: counters.full_copies,
         peers_over_tcp: peers.iter().filter(|it| it.is_over_tcp).map(|it| it.node.get()).collect(),
         reads: services.reads,
         write_times: Some(histogram(&counters.proposal_time, &counters.long_proposals)),
@@ -86,11 +87,13 @@ fn members(membership: &raft_core::Membership, configured: &[Member]) -> Vec<Lis
         } else {
             MemberRole::Learner
         };
-        let known = membership.nodes.get(&node).map(|info| &info.client_address);
-        let configured = configured.iter().find(|it| it.id == node.get()).map(|it| &it.client);
+        let known = membership.nodes.get(&node).map(raft_core::MemberInfo::admin_address);
+        let configured = configured.iter().find(|it| it.id == node.get()).map(|it| &*it.client);
         let address = known.filter(|address| !address.is_empty()).or(configured);
-        let address = address.cloned().unwrap_or_default();
-        ListedMember { node: node.get(), part: role.name().to_owned(), address }
+        let address = address.unwrap_or_default().to_owned();
+        let is_witness = role == MemberRole::Voter && membership.is_witness(node);
+        let part = if is_witness { "witness" } else { role.name() };
+        ListedMember { node: node.get(), part: part.to_owned(), address }
     };
     membership.members().into_iter().map(listed).collect()
 }

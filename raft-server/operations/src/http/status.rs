@@ -112,6 +112,8 @@ struct Members {
     voters: Vec<u64>,
     outgoing: Vec<u64>,
     learners: Vec<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    witnesses: Vec<u64>,
 }
 
 #[derive(Serialize)]
@@ -234,6 +236,7 @@ fn membership(raft: &raft_core::Status) -> Members {
         Participation::NotAMember => ("not a member", None),
         Participation::NotAdmitted { admitted } => ("not admitted", Some(admitted.get())),
     };
+    let witnesses = raft.membership.nodes.iter().filter(|(_, info)| info.is_witness());
     Members {
         version: raft.membership_version.get(),
         participation,
@@ -241,6 +244,7 @@ fn membership(raft: &raft_core::Status) -> Members {
         voters: ids(&raft.membership.voters),
         outgoing: ids(&raft.membership.outgoing),
         learners: ids(&raft.membership.learners),
+        witnesses: witnesses.map(|(id, _)| id.get()).collect(),
     }
 }
 
@@ -258,7 +262,7 @@ fn settings(
 /// The members with what is known of them; those of the configuration while there is no membership.
 fn addresses(membership: &Membership, listed: &[Member]) -> BTreeMap<u64, Addresses> {
     let described = |(node, info): (&NodeId, &MemberInfo)| {
-        let (peer, client) = (info.peer_address.clone(), info.client_address.clone());
+        let (peer, client) = (info.peer_address.clone(), info.admin_address().to_owned());
         let incarnation = info.incarnation.map(Incarnation::get);
         let priority = info.priority.0;
         (node.get(), Addresses { peer, client, incarnation, priority })

@@ -35,6 +35,9 @@ pub struct NodeOverview {
     pub transfers: Vec<Transfer>,
     /// Empty unless the node leads.
     pub followers: Vec<Follower>,
+    /// At a leader with a witness: the full voters that are up to date, or that the witness can bring up to date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) full_copies: Option<u64>,
     /// The peers that are connected over TCP, because UDP does not get through.
     pub peers_over_tcp: Vec<u64>,
     /// Reads since the start, without those that failed.
@@ -68,7 +71,7 @@ pub struct NodeOverview {
 #[serde(default)]
 pub struct ListedMember {
     pub node: u64,
-    /// `voter`, `outgoing voter` or `learner`; `not a member` for a node that waits to be added.
+    /// `voter`, `witness`, `outgoing voter` or `learner`; `not a member` for a node that waits to be added.
     pub part: String,
     /// The address of its client port.
     pub address: String,

@@ -1,5 +1,6 @@
 //! The state of a cluster in one line.
 
+use raft_server_port::admin::ONE_FULL_COPY;
 use serde::Serialize;
 
 use super::member::MemberOverview;
@@ -39,7 +40,8 @@ impl Level {
 
 impl Verdict {
     pub(super) fn of(members: &[MemberOverview], leader: Option<u64>) -> Self {
-        let voters = || members.iter().filter(|member| member.listed.part == "voter");
+        let voters =
+            || members.iter().filter(|member| matches!(&*member.listed.part, "voter" | "witness"));
         let responding = voters().filter(|member| member.overview.is_some()).count();
         let (all, needed) = (voters().count(), voters().count() / 2 + 1);
         let quorum = format!("voters that respond: {responding} of {all}, needed: {needed}");
@@ -66,6 +68,11 @@ impl Verdict {
                 "the leader, node {leader}, reaches {reached} of {all} voters, and needs {needed}"
             );
             return verdict(Level::Unavailable, text);
+        }
+        if leading.and_then(|it| it.overview.as_ref()?.full_copies).is_some_and(|it| it < 2) {
+            let cause = silent(members).or_else(|| members.iter().find_map(trouble));
+            let cause = cause.map(|it| format!("; {it}")).unwrap_or_default();
+            return verdict(Level::Degraded, format!("{ONE_FULL_COPY}{cause}"));
         }
         if let Some(silent) = silent(members) {
             let text = match responding.checked_sub(needed) {

@@ -116,6 +116,7 @@ fn waiting(config: &Config, incarnation: Incarnation) -> String {
     let node = config.node;
     let own = config.members.iter().find(|member| member.id == node.get());
     let own = own.map_or_else(|| node.to_string(), ToString::to_string);
+    let own = if config.is_witness() { own + " --witness" } else { own };
     format!(
         "this node has no membership and waits for a leader that admits it: run `{PROGRAM} members \
          add {own}` or, if it is a member that has lost its data, `{PROGRAM} \

@@ -48,7 +48,7 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity, has_native_port:
             logged = found;
             match found {
                 Some(Obstacle::OtherBootstrap) => return other_bootstrap(&refused_by),
-                Some(obstacle) if has_native_port => log(obstacle, &identity),
+                Some(obstacle) if has_native_port => log(obstacle, &identity, node.is_witness()),
                 Some(_) => tracing::error!(target: TARGET, "{EXCLUDED}"),
                 None => tracing::info!(target: TARGET, "the cluster admits this node"),
             }
@@ -92,7 +92,8 @@ fn obstacle(
     (history.removal.is_some() || is_unknown).then_some(Obstacle::NotAMember)
 }
 
-fn log(obstacle: Obstacle, identity: &Identity) {
+fn log(obstacle: Obstacle, identity: &Identity, is_witness: bool) {
+    let flag = if is_witness { " --witness" } else { "" };
     let Identity { node, incarnation, .. } = identity;
     match obstacle {
         Obstacle::NotAdmitted => tracing::error!(
@@ -104,7 +105,7 @@ fn log(obstacle: Obstacle, identity: &Identity) {
         ),
         Obstacle::NotAMember => tracing::warn!(
             target: TARGET, "this node is not a member of the cluster: it was removed, or is not added yet; stop it, \
-             or run `{PROGRAM} members add {node}=PEER/CLIENT`"
+             or run `{PROGRAM} members add {node}=PEER/CLIENT{flag}`"
         ),
         // The caller ends the process with a message.
         Obstacle::OtherBootstrap => {}

@@ -20,6 +20,7 @@ mod snapshots;
 mod start;
 pub mod start_conditions;
 pub mod tcp_fallback;
+mod witness;
 
 pub use directory::{Directory, Prepared};
 pub use failure::{client_api_failure, open_failure};
@@ -31,3 +32,4 @@ pub use open::{
 };
 pub use run::Running;
 pub use start::{Connect, OpenPorts, Surroundings, load_certificate, start, start_until_signal};
+pub use witness::start_witness;

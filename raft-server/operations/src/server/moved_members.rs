@@ -67,7 +67,7 @@ fn addresses_in(membership: &Membership) -> Vec<Member> {
     let member = |(node, info): (&NodeId, &raft_core::MemberInfo)| Member {
         id: node.get(),
         peer: info.peer_address.clone(),
-        client: info.client_address.clone(),
+        client: info.admin_address().to_owned(),
     };
     membership.nodes.iter().map(member).collect()
 }

@@ -4,7 +4,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use raft_core::{Identity, LogIndex, Membership};
+use raft_core::ports::BootstrapFingerprint;
+use raft_core::{Identity, LogIndex, Membership, NodeId};
 use raft_server_node::HistoryId;
 use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::data_directory::{self, DirectoryLock, IdentityFile, Stage, wait_until_unlocked};
@@ -16,7 +17,7 @@ use super::moved_members;
 use super::recovered_log::RecoveredLog;
 use crate::config::{Config, ProgramKind};
 use crate::data::member_directory::MemberDirectory;
-use crate::data::node_record::{NodeRecord, fingerprint_of, first_membership, is_restoring};
+use crate::data::node_record::{NodeRecord, first_membership, is_restoring};
 use crate::data::{node_log, ownership, permissions};
 use crate::process::exit::{Exit, Failure};
 
@@ -110,8 +111,12 @@ impl<M> Opened<M> {
         if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
             tracing::warn!(target: TARGET, "{warning}");
         }
-        let log = node_log::open(&log_dir, record.identity, config.new_log_store(), config.memory)
-            .map_err(|error| open_failure(&error))?;
+        let log = if record.is_witness {
+            node_log::open_of_witness(&log_dir, record.identity)
+        } else {
+            node_log::open(&log_dir, record.identity, config.new_log_store(), config.memory)
+        }
+        .map_err(|error| open_failure(&error))?;
         if read(&config.data_dir)?.is_none() {
             write(&record, &config.data_dir)?;
         }
@@ -124,7 +129,7 @@ impl<M> Opened<M> {
         match record.stage {
             Stage::Creating => {
                 if record.bootstrap.is_some() {
-                    log.bootstrap(first_membership(&config.members)).map_err(unreadable)?;
+                    log.bootstrap(founders(config)).map_err(unreadable)?;
                 }
                 record.member = storage.create_member(config)?;
                 record.stage = Stage::Ready;
@@ -210,6 +215,15 @@ fn find(config: &Config, kind: ProgramKind) -> Result<Option<NodeRecord>, Failur
         }));
     }
     match (found, log) {
+        (Some(record), _) if record.is_witness != config.is_witness() => {
+            let kind = if record.is_witness { "a witness" } else { "a full member" };
+            let remedy =
+                "correct witnesses, or remove the member and add it with a new data directory";
+            Err(Failure::new(
+                Exit::Config,
+                format!("{} belongs to {kind}: {remedy}", data_dir.display()),
+            ))
+        }
         (Some(record), _) if record.stage == Stage::Creating => {
             check_same_creation(config, &record)?;
             Ok(Some(record))
@@ -236,12 +250,17 @@ fn create(config: &Config, kind: ProgramKind) -> Result<NodeRecord, Failure> {
     if let Some(record) = find(config, kind)? {
         return Ok(record);
     }
-    let bootstrap = config.bootstrap.then(|| fingerprint_of(&config.members));
+    let bootstrap = config.bootstrap.then(|| BootstrapFingerprint::of(&founders(config)).0);
     let record = new_record(config, bootstrap);
     write(&record, data_dir)?;
     let (directory, incarnation) = (data_dir.display(), record.identity.incarnation);
     tracing::info!(target: TARGET, %directory, %incarnation, bootstrap = config.bootstrap, "data directory created");
     Ok(record)
+}
+
+fn founders(config: &Config) -> Membership {
+    let witnesses = config.witnesses.iter().copied().map(NodeId);
+    witnesses.fold(first_membership(&config.members), Membership::with_witness)
 }
 
 /// The record of a data directory that is being created.
@@ -259,12 +278,13 @@ pub fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord {
         member: None,
         run: 0,
         is_forced: config.is_forced,
+        is_witness: config.is_witness(),
     }
 }
 
 /// A creation that was interrupted is completed with the configuration that it began with.
 fn check_same_creation(config: &Config, record: &NodeRecord) -> Result<(), Failure> {
-    let bootstrap = config.bootstrap.then(|| fingerprint_of(&config.members));
+    let bootstrap = config.bootstrap.then(|| BootstrapFingerprint::of(&founders(config)).0);
     if record.stage == Stage::Ready || record.bootstrap == bootstrap {
         return Ok(());
     }

@@ -61,7 +61,7 @@ impl Beginning {
         chosen_floor: Option<Term>,
     ) -> Self {
         let SnapshotMetadata { last, size_bytes, checksum, .. } = *backup;
-        let fingerprint = restored_fingerprint(&config.members, skipped_revisions);
+        let fingerprint = restored_fingerprint(&config.full_members(), skipped_revisions);
         // Members whose logs begin after different states must not follow each other.
         let shared = [fingerprint, last.term.get(), last.index.get(), size_bytes, checksum.into()];
         let origin = Origin::of(shared.map(u64::to_be_bytes).as_flattened());
@@ -137,7 +137,13 @@ pub fn write(
         config.memory,
     )
     .map_err(|error| open_failure(&error))?;
-    let founders = origin.mark(first_membership(&config.members));
+    for witness in config.members.iter().filter(|it| config.witnesses.contains(&it.id)) {
+        let add = format!("{PROGRAM} members add {witness} --witness");
+        note(format_args!(
+            "the cluster begins without its witness: start that empty, and run `{add}`"
+        ));
+    }
+    let founders = origin.mark(first_membership(&config.full_members()));
     let last = write_state(identity, &founders)?;
     let unwritable = |error| Failure::with_sources(Exit::Storage, &error);
     log.recover().map_err(unwritable)?;
@@ -210,8 +216,12 @@ pub fn check_cluster(
     Err(Failure::new(Exit::Config, message))
 }
 
-/// The new database takes about the size of the snapshot.
+/// The new database takes about the size of the snapshot. A witness has no room for any.
 pub fn check_space(config: &Config, size_bytes: u64) -> Result<(), Failure> {
+    if config.is_witness() {
+        let message = "a witness has no state: run this at the full members, then add the witness";
+        return Err(Failure::new(Exit::Config, message));
+    }
     let disk = ownership::existing(&config.data_dir).unwrap_or_else(|| Path::new("/"));
     let free_bytes = match space::free_bytes(disk) {
         Ok(free_bytes) => free_bytes,

@@ -322,9 +322,8 @@ fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> Po
     ] {
         *limit = set.unwrap_or(*limit);
     }
-    for member in &config.members {
-        let addresses =
-            MemberAddresses { peer: member.peer.clone(), client: member.client.clone() };
+    for member in config.full_members() {
+        let addresses = MemberAddresses { peer: member.peer, client: member.client };
         api.members.insert(NodeId(member.id), addresses);
     }
     api

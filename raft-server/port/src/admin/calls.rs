@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_core::{LogIndex, Refusal};
+use raft_core::{LogIndex, MembershipChange, MembershipRefusal, Refusal, RoleKind};
 use raft_server_node::ChangeMembershipError;
 use raft_server_protocol::wire::{LogLevelChange, MemberChange, RecordedMoment, Reply};
 
@@ -43,20 +43,27 @@ impl Administration {
             Ok(time_max) => time_max,
             Err(denied) => return denied,
         };
-        match self
-            .node
-            .force_membership_change_within(change_of(change), if_version, time_max)
-            .await
+        changed(
+            self.node.force_membership_change_within(change_of(change), if_version, time_max).await,
+        )
+    }
+
+    /// The request is not forwarded: a leader of an earlier release would take the witness for a full member.
+    pub(crate) async fn add_witness(
+        &self,
+        change: MemberChange,
+        if_version: Option<LogIndex>,
+    ) -> Reply {
+        if self.node.leadership().role == RoleKind::Leader
+            && let Err(shared) = self.members.check_addresses(&change)
         {
-            Ok(version) => Reply::MembershipChanged(version),
-            Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => {
-                Reply::Invalid(refusal.to_string())
-            }
-            Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {
-                Reply::Unavailable(error.to_string())
-            }
-            Err(_) => Reply::Unknown("no quorum has committed the change".to_owned()),
+            return Reply::Invalid(shared.to_string());
         }
+        let MembershipChange::AddLearner { node, info } = change_of(change) else {
+            return Reply::Invalid("only a new member can be a witness".to_owned());
+        };
+        let change = MembershipChange::AddLearner { node, info: info.into_witness() };
+        changed(self.node.change_membership(change, if_version).await)
     }
 
     pub(crate) async fn send_recording(
@@ -78,5 +85,20 @@ impl Administration {
                 return Ok(is_last);
             }
         }
+    }
+}
+
+fn changed(outcome: Result<LogIndex, ChangeMembershipError>) -> Reply {
+    match outcome {
+        Ok(version) => Reply::MembershipChanged(version),
+        Err(ChangeMembershipError::Refused(Refusal::Membership(refusal)))
+            if !matches!(refusal, MembershipRefusal::ChangeInProgress { .. }) =>
+        {
+            Reply::Invalid(refusal.to_string())
+        }
+        Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {
+            Reply::Unavailable(error.to_string())
+        }
+        Err(_) => Reply::Unknown("no quorum has committed the change".to_owned()),
     }
 }

@@ -58,13 +58,18 @@ impl Members {
             let listed = listed.iter().filter(|(_, found)| !found.client.is_empty());
             return listed.map(|(node, found)| (*node, found.client.clone())).collect();
         }
-        let known = members.into_iter().map(|node| (node, self.client_of(&in_force, node)));
+        let full = members.into_iter().filter(|node| !in_force.membership.is_witness(*node));
+        let known = full.map(|node| (node, self.client_of(&in_force, node)));
         known.filter_map(|(node, address)| Some((node, address?))).collect()
     }
 
     /// Names a node as the leader.
     pub(super) fn hint(&self, node: NodeId) -> LeaderHint {
-        LeaderHint { node, address: self.client_address(node) }
+        LeaderHint { node, address: self.client_address(node).filter(|_| !self.is_witness(node)) }
+    }
+
+    pub(super) fn is_witness(&self, node: NodeId) -> bool {
+        self.in_force.borrow().membership.is_witness(node)
     }
 
     /// The client address of a node, if it is known.
@@ -72,14 +77,14 @@ impl Members {
         self.client_of(&self.in_force.borrow(), node)
     }
 
-    /// The members as earlier releases report them.
+    /// The members as earlier releases report them. Clients connect to each client address, so a witness has none.
     pub(super) fn reports(&self, status: &NodeStatus) -> Vec<MemberReport> {
         let report = |member: MembershipMember| MemberReport {
             node: member.node,
             voter: member.role != MemberRole::Learner,
             leader: member.leader,
-            peer_address: member.peer_address,
-            client_address: member.client_address,
+            peer_address: member.plain_peer_address().map(str::to_owned),
+            client_address: member.client_address.clone().filter(|_| !member.is_witness()),
         };
         self.report(status).members.into_iter().map(report).collect()
     }
@@ -92,17 +97,17 @@ impl Members {
         let member = |node| {
             let matched = raft.progress.get(&node).map(|progress| progress.match_index);
             let own = (node == raft.node).then_some(raft.persisted_index);
+            let mut peer_address =
+                self.address(membership, node, |info| &info.peer_address, |a| &a.peer);
+            if membership.is_witness(node) {
+                *peer_address.get_or_insert_default() += MembershipMember::WITNESS_SUFFIX;
+            }
             MembershipMember {
                 node,
                 role: role(membership, node),
                 leader: raft.leader == Some(node),
                 incarnation: membership.incarnation(node),
-                peer_address: self.address(
-                    membership,
-                    node,
-                    |info| &info.peer_address,
-                    |a| &a.peer,
-                ),
+                peer_address,
                 client_address: self.client_in(membership, node),
                 match_index: matched.or(own).filter(|_| is_leading),
                 priority: membership.priority(node).0,
@@ -154,18 +159,18 @@ impl Members {
     }
 
     fn client_in(&self, membership: &Membership, node: NodeId) -> Option<String> {
-        self.address(membership, node, |info| &info.client_address, |listed| &listed.client)
+        self.address(membership, node, MemberInfo::admin_address, |listed| &listed.client)
     }
 
     fn address(
         &self,
         membership: &Membership,
         node: NodeId,
-        of_member: impl FnOnce(&MemberInfo) -> &String,
+        of_member: impl FnOnce(&MemberInfo) -> &str,
         of_listed: impl FnOnce(&MemberAddresses) -> &String,
     ) -> Option<String> {
         let known = membership.nodes.get(&node).map(of_member).filter(|text| !text.is_empty());
-        known.cloned().or_else(|| {
+        known.map(str::to_owned).or_else(|| {
             let listed = self.listed.read().unwrap_or_else(PoisonError::into_inner);
             listed.get(&node).map(|listed| of_listed(listed).clone()).filter(|it| !it.is_empty())
         })

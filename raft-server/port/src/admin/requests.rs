@@ -190,10 +190,10 @@ impl Administration {
         }
     }
 
-    /// The leader, if this node knows that it is another one.
+    /// The leader, if this node knows that it is another full member.
     pub fn other_leader(&self) -> Option<LeaderHint> {
         let leader = self.node.leadership().leader.filter(|leader| *leader != self.config.node)?;
-        Some(self.members.hint(leader))
+        (!self.members.is_witness(leader)).then(|| self.members.hint(leader))
     }
 
     fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {

@@ -4,6 +4,9 @@ use raft_server_node::{HostFinding, NodeHandle, TransferDirection, TransferProgr
 use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 
+/// The problem of a leader whose witness cannot bring another full voter up to date.
+pub const ONE_FULL_COPY: &str = "one full copy: the cluster stops if the leader fails";
+
 /// The state of a node, and what is wrong with it.
 pub async fn status(
     node: &NodeHandle,
@@ -25,7 +28,8 @@ pub async fn status(
             })
             .or_else(|| node.exclusion().map(|found| node.describe(&HostFinding::Excluded(found))))
             .or(state_problem)
-            .or_else(|| space.as_ref().and_then(SpaceReport::problem)),
+            .or_else(|| space.as_ref().and_then(SpaceReport::problem))
+            .or_else(|| (status.counters.full_copies? < 2).then(|| ONE_FULL_COPY.to_owned())),
     };
     let raft = &status.raft;
     let followers = raft.progress.iter().filter(|(follower, _)| **follower != raft.node);
@@ -63,7 +67,8 @@ fn transfer_report(transfer: &TransferProgress) -> TransferReport {
 #[must_use]
 pub fn release(node: &NodeHandle) -> String {
     let version = node.machine_versions().map(|(_, latest)| format!("+v{latest}"));
-    format!("{}{}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
+    let kind = if node.is_witness() { StatusReport::WITNESS_SUFFIX } else { "" };
+    format!("{}{}{kind}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
 }
 
 #[cfg(test)]

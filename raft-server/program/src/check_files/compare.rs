@@ -15,11 +15,12 @@ use super::read::{Files, Holder, Node};
 type Setting = (&'static str, fn(&Config) -> String);
 
 /// A cluster does not work, or is not safe, if these differ.
-const MUST_AGREE: [Setting; 4] = [
+const MUST_AGREE: [Setting; 5] = [
     ("cluster_id", |config| config.cluster.to_string()),
     ("members", |config| {
         config.members.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }),
+    ("witnesses", |config| format!("{:?}", config.witnesses)),
     ("peer_identity", |config| {
         let kinds = [("uri", PeerRules::Uri), ("none", PeerRules::Unauthenticated)];
         let found = kinds.into_iter().find(|(_, rules)| *rules == config.peer_rules);

@@ -35,6 +35,7 @@ struct Cluster {
     cluster_id: String,
     /// Whether every node has been up once. From then on an empty data directory is a lost disk.
     bootstrapped: bool,
+    witness: Option<u64>,
     nodes: Vec<DevNode>,
 }
 
@@ -66,6 +67,8 @@ impl DevNode {
 pub(super) struct ClusterOptions {
     /// The number of nodes; 3 by default.
     pub(super) nodes: Option<usize>,
+    /// Whether the last node is a witness.
+    pub(super) has_witness: bool,
     /// The first port; each node uses three consecutive ports. The system chooses by default.
     pub(super) base_port: Option<u16>,
     /// Whether the nodes have neither keys nor an etcd port.
@@ -96,6 +99,8 @@ pub(super) enum DirectoryError {
     Damaged { path: PathBuf, detail: String },
     #[error("--nodes must be 1 to {MEMBERS_MAX}, not {0}")]
     Nodes(usize),
+    #[error("--witness needs a new directory (--dir) and at least three nodes")]
+    Witness,
     #[error("--base-port {0} leaves no room for three ports a node")]
     BasePort(u16),
     #[error("no free ports: {0}")]
@@ -136,6 +141,11 @@ impl DevDirectory {
     /// A node.
     pub(super) fn node(&self, id: u64) -> Option<&DevNode> {
         self.cluster.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// The id of the witness, if there is one.
+    pub(super) const fn witness(&self) -> Option<u64> {
+        self.cluster.witness
     }
 
     /// The absolute path.
@@ -215,6 +225,7 @@ fn found(path: &Path, text: &str, options: ClusterOptions) -> Result<Cluster, Di
         Some(wanted) if wanted != found => {
             Err(DirectoryError::OtherSize { path: path.to_owned(), found, wanted })
         }
+        _ if options.has_witness && cluster.witness.is_none() => Err(DirectoryError::Witness),
         Some(_) | None => Ok(cluster),
     }
 }
@@ -226,19 +237,25 @@ fn create(path: &Path, options: ClusterOptions) -> Result<Cluster, DirectoryErro
     if count == 0 || count > MEMBERS_MAX {
         return Err(DirectoryError::Nodes(count));
     }
+    if options.has_witness && count < 3 {
+        return Err(DirectoryError::Witness);
+    }
+    let witness = options.has_witness.then_some(count as u64);
     let nodes = match options.base_port {
         Some(base) => consecutive_ports(base, count)?,
         None => free_ports(count).map_err(DirectoryError::Ports)?,
     };
     let cluster_id = ClusterId(fastrand::u128(1..));
     certify(path, cluster_id, &nodes)?;
-    let cluster = Cluster { cluster_id: cluster_id.to_string(), bootstrapped: false, nodes };
+    let cluster =
+        Cluster { cluster_id: cluster_id.to_string(), bootstrapped: false, witness, nodes };
     for node in &cluster.nodes {
         write(path, &config_name(node.id), &node_config(&cluster, node, options.is_typed))?;
     }
+    let full = cluster.nodes.iter().filter(|node| Some(node.id) != witness);
     let client = ClientFile {
         crl: None,
-        endpoints: cluster.nodes.iter().map(|node| node.client.to_string()).collect(),
+        endpoints: full.map(|node| node.client.to_string()).collect(),
         ca: CA_FILE.into(),
         certificate: "client.pem".into(),
         key: "client.key".into(),
@@ -280,6 +297,7 @@ fn node_config(cluster: &Cluster, node: &DevNode, is_typed: bool) -> String {
         cluster.cluster_id, node.http
     );
     text += compaction;
+    text.extend(cluster.witness.map(|id| format!("witnesses = [{id}]\n")));
     for member in &cluster.nodes {
         text += &format!(
             "\n[[members]]\nid = {}\npeer = \"{}\"\nclient = \"{}\"\n",
@@ -338,7 +356,8 @@ mod tests {
 
     use super::*;
 
-    const ANY: ClusterOptions = ClusterOptions { nodes: None, base_port: None, is_typed: false };
+    const ANY: ClusterOptions =
+        ClusterOptions { nodes: None, base_port: None, is_typed: false, has_witness: false };
 
     #[test]
     fn existing_directory_is_opened_with_the_same_ports() {
@@ -355,7 +374,8 @@ mod tests {
         again.bootstrapped().unwrap();
         drop(again);
         assert!(!DevDirectory::open(directory.path(), ANY).unwrap().may_bootstrap());
-        let five = ClusterOptions { nodes: Some(5), base_port: None, is_typed: false };
+        let five =
+            ClusterOptions { nodes: Some(5), base_port: None, is_typed: false, has_witness: false };
         assert!(matches!(
             DevDirectory::open(directory.path(), five),
             Err(DirectoryError::OtherSize { .. })

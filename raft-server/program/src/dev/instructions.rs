@@ -10,6 +10,7 @@ pub(super) fn overview(cluster: &DevCluster, leader: u64) -> String {
     let mut text = format!("{} nodes run in {}\n", nodes.len(), directory.path().display());
     for node in nodes {
         let role = if node.id == leader { "leader  " } else { "follower" };
+        let role = if Some(node.id) == directory.witness() { "witness " } else { role };
         let pid = cluster.pid(node.id).unwrap_or_default();
         text += &format!(
             "  node {} {role}  pid {pid}  peers udp {}  clients udp {}  http://{}\n",
@@ -45,8 +46,8 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64, restarts: bool) -
     let follower = directory.nodes().iter().find(|node| node.id != leader);
     let http_of_follower = follower.map_or_else(|| http.clone(), |node| node.http.to_string());
     let pid = cluster.pid(leader).unwrap_or_default();
-    let endpoints: Vec<_> =
-        directory.nodes().iter().map(|node| format!("http://{}", node.etcd())).collect();
+    let full = directory.nodes().iter().filter(|node| Some(node.id) != directory.witness());
+    let endpoints: Vec<_> = full.map(|node| format!("http://{}", node.etcd())).collect();
     let endpoints = endpoints.join(",");
     let last = if cluster.is_typed {
         "status".to_owned()

@@ -24,6 +24,9 @@ pub(crate) struct DevArgs {
     /// Number of nodes [default: 3, or the number in the directory]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
+    /// Make the last node of a new cluster a witness: it votes, but has no state and serves no client
+    #[arg(long)]
+    witness: bool,
     /// Directory for certificates, configurations, data and logs
     #[arg(long, value_name = "DIRECTORY", default_value = "raft-dev")]
     dir: PathBuf,
@@ -56,6 +59,7 @@ pub(crate) fn run(args: &DevArgs) -> Result<(), Failure> {
         })?;
         let options = ClusterOptions {
             nodes: args.nodes,
+            has_witness: args.witness,
             base_port: args.base_port,
             is_typed: args.is_typed,
         };

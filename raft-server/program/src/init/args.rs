@@ -27,6 +27,9 @@ pub(crate) struct InitArgs {
     /// The machines of the nodes: host names or IP addresses, separated by commas. Without it, the command asks
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     pub(super) nodes: Vec<Host>,
+    /// Make the last node, or that of --add, a witness: it votes, but has no state and serves no client
+    #[arg(long)]
+    pub(super) witness: bool,
     /// The directory to write; it must be new or empty
     #[arg(long, value_name = "DIRECTORY", default_value = "cluster")]
     pub(super) out: PathBuf,

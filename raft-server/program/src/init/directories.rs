@@ -5,7 +5,7 @@ use std::io::{IsTerminal, stderr, stdin};
 use raft_core::{ClusterId, NodeId};
 use raft_server_operations::certificates::lifetime::Lifetime;
 use raft_server_operations::certificates::{
-    AUTHORITY_FILE, CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME,
+    AUTHORITY_FILE, CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME, Host,
     REVOKED_FILE,
 };
 use raft_server_operations::config;
@@ -91,8 +91,9 @@ fn files(args: &InitArgs, cluster: ClusterId) -> Result<NewFiles, Failure> {
         &directory.join("client"),
         &mut files,
     )?;
+    let endpoint = |host: &Host| host.with_port(args.client_port.get());
     let client = ClientFile {
-        endpoints: args.nodes.iter().map(|host| host.with_port(args.client_port.get())).collect(),
+        endpoints: args.full_nodes().iter().map(endpoint).collect(),
         ca: AUTHORITY_FILE.into(),
         certificate: "client.pem".into(),
         key: "client.key".into(),

@@ -23,8 +23,11 @@ use crate::output::print_text;
 
 /// Writes `node-ID` beside the authority, where `cert revoke` keeps its lists current, and prints the next steps.
 pub(super) fn add(node: &NewNode, like: &Path, args: &InitArgs) -> Result<(), Failure> {
-    let template = Template::read(like)?;
+    let mut template = Template::read(like)?;
     let member = template.member(node)?;
+    if args.witness {
+        template.add_witness(node.id)?;
+    }
     let of_member = template.path.parent().unwrap_or_else(|| Path::new(""));
     let of_authority = args.authority.clone().unwrap_or_else(|| beside(of_member, "authority"));
     let directory = beside(&of_authority, &format!("node-{}", node.id));

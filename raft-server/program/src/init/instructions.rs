@@ -16,7 +16,8 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
     let mut text = format!("Cluster {cluster} is in {}:\n", args.out.display());
     let mut entry = |name: &str, content: &str| text += &format!("  {name:<18} {content}\n");
     for (id, host) in args.members() {
-        entry(&format!("node-{id}/"), &format!("for {host}"));
+        let kind = if args.full_nodes().contains(host) { "" } else { ", the witness" };
+        entry(&format!("node-{id}/"), &format!("for {host}{kind}"));
     }
     entry("admin/", "the client file and the certificate of the administrator");
     entry("authority/", "issues and renews certificates: back it up, and keep it off the nodes");
@@ -64,6 +65,7 @@ pub(super) fn further_instructions(
         config
             .etcd
             .iter()
+            .filter(|_| !config.is_witness())
             .flat_map(EtcdPort::tcp_addresses)
             .map(|it| format!(", and TCP {}", it.port())),
     );
@@ -77,11 +79,15 @@ pub(super) fn further_instructions(
     }
     // A shell would expand the brackets of an IPv6 address.
     let quote = if member.peer.contains('[') { "'" } else { "" };
+    let (flag, first) = if config.is_witness() {
+        ("witness", format!("`witnesses = {:?}`", config.witnesses))
+    } else {
+        ("promote", format!("\"{}\" to `endpoints` in the client files,", member.client))
+    };
     text += &format!(
-        "\n3. Add it to the cluster.\n     {PROGRAM} members add {quote}{member}{quote} --promote\n\n\
-         4. Add \"{}\" to `endpoints` in the client files, and this to the configurations of the other nodes.\n   \
+        "\n3. Add it to the cluster.\n     {PROGRAM} members add {quote}{member}{quote} --{flag}\n\n\
+         4. Add {first} and this to the configurations of the other nodes.\n   \
          They need no restart.{}",
-        member.client,
         member_table(member).trim_end().replace('\n', "\n     ")
     );
     text

@@ -56,6 +56,9 @@ impl InitArgs {
     /// Refuses flags with which no node would start.
     pub(super) fn check(&self) -> Result<(), String> {
         check_nodes(&self.nodes)?;
+        if self.witness && self.nodes.len() < 3 {
+            return Err("--witness needs at least three nodes, including the witness".to_owned());
+        }
         if self.peer_port == self.client_port {
             return Err("--peer-port and --client-port must differ".to_owned());
         }
@@ -80,6 +83,11 @@ impl InitArgs {
     /// The nodes with their ids.
     pub(super) fn members(&self) -> impl Iterator<Item = (u64, &Host)> {
         (1..).zip(&self.nodes)
+    }
+
+    /// The machines that serve clients.
+    pub(super) fn full_nodes(&self) -> &[Host] {
+        &self.nodes[..self.nodes.len() - usize::from(self.witness)]
     }
 
     /// The address that a node binds.
@@ -117,6 +125,7 @@ impl InitArgs {
             "tls_certificate = \"node.pem\"\ntls_key = \"node.key\"\ntls_crl = \"{REVOKED_FILE}\"\n"
         );
         text += if self.is_typed { "" } else { AUTO_COMPACTION_OF_NEW_CLUSTERS };
+        text.extend(self.witness.then(|| format!("\nwitnesses = [{}]\n", self.nodes.len())));
         text += &format!(
             "\n# The members of the new cluster; `{PROGRAM} members` changes them later. Other settings go above."
         );

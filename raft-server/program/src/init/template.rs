@@ -50,6 +50,13 @@ impl Template {
         Ok(Member { id: node.id, peer, client })
     }
 
+    /// Lists a further witness.
+    pub(super) fn add_witness(&mut self, id: u64) -> Result<(), Failure> {
+        let ids = Value::try_from([&self.config.witnesses[..], &[id]].concat());
+        self.settings.insert("witnesses".into(), ids.map_err(|it| Failure::new(Exit::Config, it))?);
+        Ok(())
+    }
+
     /// The configuration of a new member. It has every setting of this one that does not name the node.
     pub(super) fn configuration(
         &self,

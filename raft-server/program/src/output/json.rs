@@ -25,7 +25,7 @@ pub(super) fn status(endpoint: &str, report: &StatusReport) -> Value {
     let followers = report.followers.iter().map(|follower| {
         json!({ "node": follower.node.get(), "match_index": follower.match_index.get() })
     });
-    json!({
+    let status = json!({
         "endpoint": endpoint,
         "release": report.release,
         "cluster": report.cluster.to_string(),
@@ -47,7 +47,15 @@ pub(super) fn status(endpoint: &str, report: &StatusReport) -> Value {
             "refused": space.refused,
         })),
         "snapshot_transfers": report.transfers.iter().map(transfer).collect::<Vec<Value>>(),
-    })
+    });
+    with_kind(status, report.is_witness())
+}
+
+fn with_kind(mut node: Value, is_witness: bool) -> Value {
+    if is_witness {
+        node["witness"] = true.into();
+    }
+    node
 }
 
 fn transfer(transfer: &TransferReport) -> Value {
@@ -62,16 +70,17 @@ fn transfer(transfer: &TransferReport) -> Value {
 
 pub(super) fn membership(report: &MembershipReport) -> Value {
     let member = |member: &MembershipMember| {
-        json!({
+        let value = json!({
             "node": member.node.get(),
             "role": member.role.name(),
             "leader": member.leader,
             "incarnation": member.incarnation.map(Incarnation::get),
             "match_index": member.match_index.map(LogIndex::get),
             "priority": member.priority,
-            "peer_address": member.peer_address,
+            "peer_address": member.plain_peer_address(),
             "client_address": member.client_address,
-        })
+        });
+        with_kind(value, member.is_witness())
     };
     json!({
         "version": report.version.get(),

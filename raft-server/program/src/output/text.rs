@@ -54,7 +54,7 @@ pub(super) fn status_table(reports: &[(String, Result<StatusReport, String>)]) -
         match report {
             Ok(report) => row.extend([
                 report.node.to_string(),
-                report.role.name().to_owned(),
+                role_of(report.role.name(), report.is_witness()),
                 report.term.to_string(),
                 report.leader.map_or_else(unknown, |leader| leader.to_string()),
                 report.last_log.index.to_string(),
@@ -117,18 +117,27 @@ pub(super) fn membership(report: &MembershipReport) -> String {
         let known = member.match_index.filter(|index| index.get() > 0);
         vec![
             member.node.to_string(),
-            member.role.name().to_owned(),
+            role_of(member.role.name(), member.is_witness()),
             if member.leader { "yes" } else { "" }.to_owned(),
             or_dash(known.map(|index| index.to_string())),
             or_dash(member.incarnation.map(|incarnation| incarnation.to_string())),
             member.priority.to_string(),
             or_dash(member.client_address.clone()),
-            or_dash(member.peer_address.clone()),
+            or_dash(member.plain_peer_address().map(str::to_owned)),
         ]
     };
     let state = if report.is_final { "" } else { ", which is being changed" };
     let rows = report.members.iter().map(row).collect();
     format!("version {}{state}\n{}", report.version, table(&head, rows))
+}
+
+/// The usual role of a witness is left out.
+fn role_of(role: &str, is_witness: bool) -> String {
+    match role {
+        _ if !is_witness => role.to_owned(),
+        "follower" | "voter" => "witness".to_owned(),
+        _ => format!("witness-{role}"),
+    }
 }
 
 pub(super) fn or_dash(value: Option<impl ToString>) -> String {

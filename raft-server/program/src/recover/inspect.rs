@@ -34,7 +34,8 @@ impl Inspected {
         let log_dir = data_dir.join(LOG_DIRECTORY);
         let log = node_log::open(&log_dir, identity, LogStoreKind::default(), MemoryBudget::FULL)
             .map_err(|error| open_failure(&error))?;
-        let applied = storage.applied(data_dir, identity)?;
+        let applied = (!record.is_witness).then(|| storage.applied(data_dir, identity));
+        let applied = applied.transpose()?.unwrap_or_default();
         let snapshot_dir = data_dir.join(SNAPSHOT_DIRECTORY);
         let snapshots = FileSnapshotStore::open(snapshot_dir, identity)
             .map_err(|error| open_failure(&error))?;

@@ -50,6 +50,19 @@ pub(super) async fn objection(
     Ok(leader.and_then(|leader| lost_quorum(&members, *node, &leader)))
 }
 
+/// Names a member whose release has no witnesses. Such a member would only close the connection.
+pub(super) async fn check_releases(client: &Client) -> Result<(), Error> {
+    for address in client.members().await?.into_iter().filter_map(|it| it.client_address) {
+        if let Some(NodeOverview { node, release, .. }) = overview_at(client, &address).await
+            && ["0.1.0", "0.1.1", "0.1.2"].contains(&&*release)
+        {
+            let reason = format!("node {node} runs {release}, which has no witnesses: upgrade it");
+            return Err(Error::MembershipNotChanged { reason });
+        }
+    }
+    Ok(())
+}
+
 /// The members, from the first node that knows a leader. One that has lost its data knows no members.
 async fn led_members(
     client: &Client,

@@ -14,7 +14,7 @@ use raft_server_protocol::wire::{MemberChange, QUORUM_AT_RISK};
 use tokio::time::Instant;
 
 use super::cluster_args::ClusterArgs;
-use super::member_checks::objection;
+use super::member_checks::{check_releases, objection};
 use super::outcome::{Ended, VerbError};
 use crate::duration_args::seconds_or_time;
 
@@ -90,6 +90,9 @@ struct AddArgs {
     /// Wait until the node has caught up, and make it a voter
     #[arg(long)]
     promote: bool,
+    /// Add it as a witness, which votes but has no state, and promote it
+    #[arg(long)]
+    witness: bool,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
@@ -246,8 +249,13 @@ async fn add(args: AddArgs) -> Result<Ended, VerbError> {
     };
     let (client, printer) = args.change.cluster.client()?;
     let if_version = args.change.if_version.map(LogIndex);
-    let mut version = client.change_membership(add, if_version).await?;
-    if args.promote {
+    let mut version = if args.witness {
+        check_releases(&client).await?;
+        client.add_witness(add, if_version).await?
+    } else {
+        client.change_membership(add, if_version).await?
+    };
+    if args.promote || args.witness {
         // The leader pins the incarnation of the new member, which is another version.
         version = promoted(&client, node, None, &args.wait).await?;
     }

@@ -77,6 +77,13 @@ pub enum Call {
     Recording(RecordedMoment),
     /// Requests a [`Reply::Overview`] with the result. Only for a host of many groups.
     Host(HostCall),
+    /// Adds a witness as a learner. Only the leader accepts it. A node of release 0.1.2 or earlier closes the connection.
+    AddWitness {
+        /// An addition.
+        change: MemberChange,
+        /// The version that the membership must have.
+        if_version: Option<LogIndex>,
+    },
 }
 
 /// What a recording is wanted of.

@@ -105,6 +105,23 @@ pub enum MemberRole {
     Learner,
 }
 
+impl MembershipMember {
+    /// Follows the peer address of a witness. Clients of every release can decode that, and none dials it.
+    pub const WITNESS_SUFFIX: &str = " (witness)";
+
+    /// Whether it is a witness, whose client address serves only requests about that node.
+    #[must_use]
+    pub fn is_witness(&self) -> bool {
+        self.peer_address.as_ref().is_some_and(|it| it.ends_with(Self::WITNESS_SUFFIX))
+    }
+
+    /// Its address for other nodes, without the suffix of a witness.
+    #[must_use]
+    pub fn plain_peer_address(&self) -> Option<&str> {
+        Some(self.peer_address.as_ref()?.trim_end_matches(Self::WITNESS_SUFFIX))
+    }
+}
+
 impl MemberRole {
     /// The name as programs and tables show it.
     #[must_use]

@@ -417,6 +417,17 @@ pub struct MemberReport {
     pub client_address: Option<String>,
 }
 
+impl StatusReport {
+    /// Follows the release of a witness.
+    pub const WITNESS_SUFFIX: &str = "+witness";
+
+    /// Whether the node runs as a witness.
+    #[must_use]
+    pub fn is_witness(&self) -> bool {
+        self.release.ends_with(Self::WITNESS_SUFFIX)
+    }
+}
+
 impl Role {
     /// The name of the role in text and JSON.
     #[must_use]

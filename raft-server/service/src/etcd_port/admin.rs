@@ -107,7 +107,7 @@ async fn membership(call: &Call) -> MembershipReport {
     call.services().reader.tables(|tables| {
         for member in &mut report.members {
             let urls = tables.members.get(&member.node.get()).map(|it| it.client_urls.join(","));
-            member.client_address = urls.filter(|urls| !urls.is_empty());
+            member.client_address = urls.filter(|urls| !urls.is_empty() && !member.is_witness());
         }
     });
     report

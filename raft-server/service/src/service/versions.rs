@@ -42,7 +42,9 @@ impl Versions {
 
     /// `None` if the member does not respond; 0 if it runs release 0.1.0.
     pub(super) async fn version_of(&self, member: NodeId) -> Option<u64> {
-        if member == self.replica.config.node || self.is_version4_agreed() {
+        // A witness applies no command.
+        let is_witness = self.replica.membership.borrow().membership.is_witness(member);
+        if member == self.replica.config.node || is_witness || self.is_version4_agreed() {
             return Some(Version4::VERSION.into());
         }
         let call = self.peers.call(member, Call::Version(Empty {}));

@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 13] = [
+const WITHOUT_CASE: [&str; 14] = [
     // The port answers them with a constant.
     "Health/Check",
     "Health/Watch",
@@ -17,6 +17,8 @@ const WITHOUT_CASE: [&str; 13] = [
     "Call::LogLevel",
     "Call::Recording",
     "Call::Host",
+    // It is the addition of `RequestBody::ChangeMembership`.
+    "Call::AddWitness",
     // They carry requests of the native port to the same code.
     "Admin/Request",
     "Admin/Overview",

@@ -12,6 +12,7 @@ use super::memory;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
+use super::witnesses::witnesses;
 use super::{etcd, etcd_port, log, peers, recording, tokens};
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
@@ -23,6 +24,7 @@ pub(in crate::config) fn check(
     mut settings: Settings,
 ) -> Result<(Config, Vec<Warning>), Vec<Problem>> {
     let mut findings = Findings::default();
+    let witnesses = witnesses(&mut settings, &mut findings);
     let memory = memory::divide(&mut settings, &mut findings);
     let members = members(&settings, &mut findings);
     let node = node(&settings, &members, &mut findings);
@@ -67,6 +69,7 @@ pub(in crate::config) fn check(
         cluster_token: settings.cluster_token,
         confirmed_history,
         members,
+        witnesses,
         listen,
         etcd,
         services,

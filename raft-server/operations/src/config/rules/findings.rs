@@ -180,6 +180,12 @@ pub enum Problem {
          `administer = true`"
     )]
     NoRights(String),
+    #[error("witnesses names node {0}: list that node in members, with a client address")]
+    UnknownWitness(u64),
+    #[error("the witnesses alone would be a quorum: name at most half of the members")]
+    WitnessMajority,
+    #[error("earlier releases have no witnesses: remove allow_rollback or witnesses")]
+    WitnessWithRollback,
     /// A rule that the settings of the algorithm follow, whether a node or the cluster has them.
     #[error(transparent)]
     Raft(#[from] BrokenRule),

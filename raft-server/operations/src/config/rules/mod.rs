@@ -18,6 +18,7 @@ mod recording;
 mod requests;
 mod roles;
 mod tokens;
+mod witnesses;
 
 pub(super) use check::check;
 pub use findings::{Problem, Warning};

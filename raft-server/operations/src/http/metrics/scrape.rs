@@ -246,14 +246,18 @@ on its HTTP port and on its [etcd port](../etcd/api.md). [Alerts](../operating/a
 
 A metric that means the same as an etcd metric has the same name. Counters start at zero when the process starts, except
 for the counters that report a log index. An [embedded node](../embedding/node.md#metrics) exports the metrics from the
-top of the table down to `raft_voters_connected`.
+top of the table down to `raft_voters_connected`. `raft_witnesses`, `raft_is_witness` and `raft_full_copies` exist only in
+a cluster with a [witness](../operating/witnesses.md).
 
 | metric | type | unit | meaning |
 | --- | --- | --- | --- |
 ";
 
     pub(crate) fn page() -> String {
-        page_of(sample::healthy_node())
+        let mut status = sample::healthy_node();
+        status.raft.membership = status.raft.membership.with_witness(NodeId(3));
+        status.counters.full_copies = Some(2);
+        page_of(status)
     }
 
     fn page_of(mut status: NodeStatus) -> String {

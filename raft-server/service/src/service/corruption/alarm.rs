@@ -70,7 +70,7 @@ impl Corruption {
     async fn give_up_leadership(&self) {
         let (node, raft) = (self.config.node, self.node.status().await.raft);
         let named: BTreeSet<_> = self.reader.tables(|it| it.differing().map(NodeId).collect());
-        let voters = raft.membership.voters.iter().copied().filter(|it| !named.contains(it));
+        let voters = raft.membership.full_voters().filter(|it| !named.contains(it));
         let matched = voters.filter_map(|it| Some((raft.progress.get(&it)?.match_index, it)));
         let Some((_, to)) = matched.max().filter(|it| it.0 >= raft.commit_index) else { return };
         if raft.membership.priority(node) > raft.membership.priority(to) {

@@ -17,7 +17,7 @@ pub(super) fn judge(
     named: &BTreeSet<NodeId>,
 ) -> BTreeMap<Option<NodeId>, LogIndex> {
     let (mut differing, mut judged) = (BTreeMap::new(), BTreeSet::new());
-    let voters = &membership.voters;
+    let voters = Vec::from_iter(membership.full_voters());
     for (&index, round) in rounds.iter().rev().filter(|_| !membership.is_joint()) {
         let round = comparable(round, membership);
         let counts = |node: &&NodeId| !named.contains(*node);
@@ -46,9 +46,9 @@ pub(super) fn is_confirmed(rounds: &Rounds, membership: &Membership, node: NodeI
         return false;
     };
     let own = round.get(&node);
-    let mut others = membership.voters.iter().filter(|voter| **voter != node).peekable();
+    let mut others = membership.full_voters().filter(|voter| *voter != node).peekable();
     own != Some(&DAMAGED_DIGEST)
-        && (others.peek().is_none() || others.any(|it| round.get(it) == own))
+        && (others.peek().is_none() || others.any(|it| round.get(&it) == own))
 }
 
 /// The digests of members that compute them as this release does.
@@ -115,6 +115,14 @@ mod tests {
             let found: Vec<_> = found.keys().map(|it| it.map_or(0, NodeId::get)).collect();
             assert_eq!(found, expected, "{voters} voters: {texts:?}");
         }
+    }
+
+    /// Otherwise the check would wait for its digest for ever.
+    #[test]
+    fn witness_does_not_count_as_a_voter() {
+        let three = membership(3).with_witness(NodeId(3));
+        assert!(judge(&rounds(&["ab"]), &three, &BTreeSet::new()).contains_key(&None));
+        assert!(is_confirmed(&rounds(&["a"]), &membership(2).with_witness(NodeId(2)), NodeId(1)));
     }
 
     #[test]

@@ -79,7 +79,7 @@ impl Members {
         let read = self.membership_to_change(caller).await?;
         self.check_unused(&read.membership, Some(node), &urls)?;
         let client_address =
-            read.membership.nodes.get(&node).map(|info| info.client_address.clone());
+            read.membership.nodes.get(&node).map(|info| info.admin_address().to_owned());
         let client_address = client_address.unwrap_or_default();
         let change = MembershipChange::UpdateAddresses { node, peer_address, client_address };
         let mut response = self.change_members(change, &read).await?;
@@ -160,7 +160,7 @@ impl Members {
         let is_used = others.any(|(node, info)| {
             let listed = self.member(membership, *node).peer_ur_ls;
             let listed = listed.iter().filter_map(|url| address_of(url));
-            listed.chain([info.client_address.as_str()]).any(|it| have_address(urls, it))
+            listed.chain([info.admin_address()]).any(|it| have_address(urls, it))
         });
         if is_used { Err(Error::PEER_URLS_EXIST) } else { Ok(()) }
     }

@@ -68,7 +68,8 @@ impl Members {
 
     pub(super) fn member(&self, membership: &Membership, node: NodeId) -> Member {
         let (info, is_learner) = (membership.nodes.get(&node), is_learner_in(membership, node));
-        let mut record = self.record_of(node);
+        // A witness may have the id of an earlier member, whose client URLs are still in the store.
+        let mut record = self.record_of(node).filter(|_| !membership.is_witness(node));
         if node == self.config.node {
             record = Some(self.with_own_attributes(record.unwrap_or_default()));
         }

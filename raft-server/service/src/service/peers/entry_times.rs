@@ -19,7 +19,8 @@ const REPLY_TIME_MAX: Duration = Duration::from_millis(500);
 
 impl Peers {
     pub(crate) async fn entry_times(&self, entries: &[LogIndex]) -> Vec<MemberTimes> {
-        let members = self.replica.membership.borrow().membership.members();
+        let membership = self.replica.membership.borrow().membership.clone();
+        let members = membership.members().into_iter().filter(|it| !membership.is_witness(*it));
         let indexes = entries.iter().take(ENTRIES_MAX).map(|index| index.get()).collect();
         let entries = Entries { indexes };
         let of_member = async |node: NodeId| {
@@ -30,7 +31,7 @@ impl Peers {
             let reply = timeout(REPLY_TIME_MAX, call).await.ok()?.ok()?.ok()?;
             if let Reply::EntryTimes(times) = reply { Some((node, times)) } else { None }
         };
-        let replies = join_all(members.into_iter().map(of_member)).await;
+        let replies = join_all(members.map(of_member)).await;
         replies.into_iter().flatten().flat_map(|(node, times)| member_times(node, times)).collect()
     }
 
