@@ -40,7 +40,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .PHONY: book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
+.PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses
 .PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures upgrade-groups
 
 help:
@@ -206,6 +206,10 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw
 	$(CARGO) build --workspace --bin chaos
 	"$(TARGET_DIR)/debug/chaos" --server "$(SERVER)" --minutes $(MINUTES)
+
+witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each figure; takes BENCH_ARGS
+	$(CARGO) build --workspace --bin witnesses
+	"$(TARGET_DIR)/debug/witnesses" --server "$(SERVER)" $(BENCH_ARGS)
 
 etcd-compare: server ## Send the same requests to raft-server and to etcd; compare the responses
 	@scripts/etcd/compare.sh "$(SERVER)"

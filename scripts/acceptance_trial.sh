@@ -92,7 +92,7 @@ main() {
             need_machines
             need nft nftables
             ;;
-        swarm | mutants-listed) ;;
+        swarm | mutants-listed | witnesses) ;;
         *)
             echo "there is no trial \`$trial\`" >&2
             exit 2
