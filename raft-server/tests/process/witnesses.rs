@@ -45,6 +45,7 @@ fn witness_reports_on_itself_and_sends_clients_to_full_members() {
     at_witness(&["put", "a", "b"]).success();
     at_witness(&["lease", "grant", "60"]).success();
     at_witness(&["status"]).expect(0, &[" witness "]);
+    at_witness(&["explain"]).expect(0, &["witness: "]);
     let denied = at_witness(&["log-level", "debug"]);
     assert!(denied.printed().contains("knows no users"), "{denied:?}");
     cluster.succeed(&["compact-log"]);
@@ -52,7 +53,8 @@ fn witness_reports_on_itself_and_sends_clients_to_full_members() {
         assert_eq!(client.members().await.unwrap()[2].client_address, None);
         let refused = client.save_snapshot(&own).await.unwrap_err().to_string();
         assert!(refused.contains("serves no client"), "{refused}");
-        client.transfer(Some(NodeId(3))).await.unwrap_err();
+        let refused = client.transfer(Some(NodeId(3))).await.unwrap_err().to_string();
+        assert!(refused.contains("is a witness"), "{refused}");
     });
     for page in ["/livez", "/readyz", "/health"] {
         until_contains(|| get_from(&cluster, 3, page), "HTTP/1.1 200");

@@ -51,7 +51,9 @@ impl Verdict {
         }
         let Some(leader) = leader else {
             let why = if all == 0 { "the nodes that respond wait to be added" } else { &quorum };
-            return verdict(Level::Unavailable, format!("no leader; {why}"));
+            let has_witness = voters().any(|it| it.listed.part == "witness");
+            let further = if has_witness { ", including an up-to-date full member" } else { "" };
+            return verdict(Level::Unavailable, format!("no leader; {why}{further}"));
         };
         let leading = members.iter().find(|member| member.listed.node == leader);
         if leading.and_then(|member| member.overview.as_ref()?.disk).is_some_and(|it| it.is_low) {

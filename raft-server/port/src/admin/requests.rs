@@ -142,6 +142,10 @@ impl Administration {
     }
 
     async fn transfer(&self, to: Option<NodeId>) -> ResponseBody {
+        if let Some(to) = to.filter(|to| self.members.is_witness(*to)) {
+            let reason = format!("node {to} is a witness: name a full member");
+            return ResponseBody::Refused(Refusal::NotTransferred { reason });
+        }
         // A retry of a request whose response was lost finds that the target leads.
         let leads = self.node.leadership().role == RoleKind::Leader;
         if leads && to == Some(self.config.node) {

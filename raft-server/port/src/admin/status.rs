@@ -34,7 +34,7 @@ pub async fn status(
     let raft = &status.raft;
     let followers = raft.progress.iter().filter(|(follower, _)| **follower != raft.node);
     StatusReport {
-        release: release(node),
+        release: release(node) + if node.is_witness() { StatusReport::WITNESS_SUFFIX } else { "" },
         cluster: node.identity().cluster,
         node: raft.node,
         role: raft.role.into(),
@@ -67,8 +67,7 @@ fn transfer_report(transfer: &TransferProgress) -> TransferReport {
 #[must_use]
 pub fn release(node: &NodeHandle) -> String {
     let version = node.machine_versions().map(|(_, latest)| format!("+v{latest}"));
-    let kind = if node.is_witness() { StatusReport::WITNESS_SUFFIX } else { "" };
-    format!("{}{}{kind}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
+    format!("{}{}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
 }
 
 #[cfg(test)]

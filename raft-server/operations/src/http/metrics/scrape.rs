@@ -255,7 +255,7 @@ a cluster with a [witness](../operating/witnesses.md).
 
     pub(crate) fn page() -> String {
         let mut status = sample::healthy_node();
-        status.raft.membership = status.raft.membership.with_witness(NodeId(3));
+        status.raft.membership = (*status.raft.membership).clone().with_witness(NodeId(3)).into();
         status.counters.full_copies = Some(2);
         page_of(status)
     }
