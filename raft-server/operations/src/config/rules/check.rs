@@ -92,10 +92,7 @@ pub(in crate::config) fn check(
         runtime_threads: threads(settings.runtime_threads, &mut findings),
         shutdown_grace: settings.shutdown_grace.map_or(defaults::SHUTDOWN_GRACE, |span| span.0),
     };
-    if !findings.problems.is_empty() {
-        return Err(findings.problems);
-    }
-    Ok((config, findings.warnings))
+    findings.problems.is_empty().then_some((config, findings.warnings)).ok_or(findings.problems)
 }
 
 /// By default the reserve fits the volume of the data directory.
