@@ -69,7 +69,7 @@ async fn decommission_replaces_each_member_by_one_of_its_kind() {
         }
     });
     until("it is connected", || hosts[2].explain().findings.is_empty()).await;
-    let plan = Decommission::new(NodeId(3), 3).replacements([NodeId(4)]);
+    let plan = Decommission::new(NodeId(3)).replacements([NodeId(4)]);
     hosts[2].decommission(&plan, PATIENCE).await.unwrap();
     assert_eq!([1, 2, 3].map(|group| member(&spare, group).is_witness()), [false, false, true]);
     assert_eq!(read(&spare, 1).await, "a");

@@ -26,6 +26,7 @@ const WAITS: &[(&str, &str)] = &[
     ),
     ("raft-server/daemon/tests/simulated/virtual_time.rs", "its time is virtual"),
     ("raft-testkit/tests/group_liveness.rs", "its time is virtual"),
+    ("raft-testkit/tests/group_passes.rs", "its time is virtual"),
     ("raft-testkit/tests/linked_hosts.rs", "its time is virtual"),
     ("raft-testkit/tests/idle_groups.rs", "its time is virtual"),
     (

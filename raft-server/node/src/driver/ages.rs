@@ -29,6 +29,13 @@ impl Ages {
         }
     }
 
+    /// Frees the steps if their requests have all ended.
+    pub(super) fn shrink(&mut self, have_all_ended: bool) {
+        if have_all_ended {
+            self.steps = VecDeque::new();
+        }
+    }
+
     /// When the next requests are old.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         self.steps.front().map(|&(began, _)| began.after(self.time_max))

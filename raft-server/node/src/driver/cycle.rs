@@ -169,22 +169,9 @@ impl Driver {
     /// and messages come before requests, so that one append carries the consequences of all.
     fn cycle(&mut self, now: Timestamp) -> ControlFlow<StopReason> {
         let mut arrivals = self.arrivals.take().unwrap_or_default();
-        let was_muted = self.is_muted();
-        self.now = now;
         self.review.begin_cycle(now, arrivals.has_rare);
+        let has_paused = self.advance_time(now);
         let applied = self.core.applied_index();
-        let was_resting = self.is_resting();
-        if was_resting || was_muted {
-            self.pauses.excuse(self.now);
-        }
-        if self.pauses.delays_heartbeats(self.now, &self.core) {
-            self.counters.late_heartbeats.add(1);
-        }
-        let has_paused =
-            self.pauses.on_cycle(self.now, &mut self.core, self.review.is_on || was_resting);
-        if self.review.is_on {
-            self.shared.sleepers.on_cycle(Instant::now());
-        }
         if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {
             self.threads.read(ReadTask::Weigh(from, last, Arc::clone(&self.shared.log_holds)));
         }
@@ -242,6 +229,25 @@ impl Driver {
             self.shrink();
         }
         outcome
+    }
+
+    /// Returns whether the node has paused since its last cycle.
+    fn advance_time(&mut self, now: Timestamp) -> bool {
+        let was_muted = self.is_muted();
+        self.now = now;
+        let was_resting = self.is_resting();
+        if was_resting || was_muted {
+            self.pauses.excuse(self.now);
+        }
+        if self.pauses.delays_heartbeats(self.now, &self.core) {
+            self.counters.late_heartbeats.add(1);
+        }
+        let has_paused =
+            self.pauses.on_cycle(self.now, &mut self.core, self.review.is_on || was_resting);
+        if self.review.is_on {
+            self.shared.sleepers.on_cycle(Instant::now());
+        }
+        has_paused
     }
 
     fn step_rare_concerns(&mut self, arrivals: &mut Arrivals) {

@@ -337,9 +337,7 @@ impl PendingRequests {
     pub(crate) fn shrink(&mut self) {
         self.requests.shrink_to_fit();
         self.ended.shrink_to_fit();
-        if self.is_empty() {
-            self.ages = Ages::new(self.ages.time_max);
-        }
+        self.ages.shrink(self.is_empty());
     }
 
     fn count_refused_proposal(&self, result: &Outcome) {

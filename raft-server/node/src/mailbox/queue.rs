@@ -541,13 +541,12 @@ mod tests {
     fn driver_can_be_woken_again_while_a_turn_has_its_wake_up() {
         struct Counts(std::sync::atomic::AtomicUsize);
         impl std::task::Wake for Counts {
-            fn wake(self: std::sync::Arc<Self>) {
+            fn wake(self: Arc<Self>) {
                 self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             }
         }
-        let (mailbox, wakes) =
-            (Mailbox::new(QueueLimits::default()), std::sync::Arc::new(Counts(0.into())));
-        let waker = Waker::from(std::sync::Arc::clone(&wakes));
+        let (mailbox, wakes) = (Mailbox::new(QueueLimits::default()), Arc::new(Counts(0.into())));
+        let waker = Waker::from(Arc::clone(&wakes));
         assert!(mailbox.poll_take(&Context::from_waker(&waker), &mut None).is_pending());
         raft_inline_tasks::then_poll_woken(|| mailbox.post(|_| {}));
         (0..3).for_each(|_| mailbox.post(|_| {}));
