@@ -64,6 +64,16 @@ fn the_only_full_copy_keeps_its_vote() {
 }
 
 #[test]
+fn the_second_copy_does_not_leave_in_favour_of_a_member_that_needs_a_snapshot() {
+    let mut c = led_by_node_1(two_and_one().spares(1).keep(0));
+    c.cut(1, 4);
+    c.add_learner(1, 4);
+    propose(&mut c, 3);
+    let change = c.set_members(1, &[1, 3, 4], &[]);
+    c.expect(change).is_refused_because("only full copy");
+}
+
+#[test]
 fn the_log_of_a_witness_stays_within_the_budget() {
     let mut c = led_by_node_1(
         two_and_one().keep(0).config(|it| it.compaction.follower_bytes_max = 10 * weight()),

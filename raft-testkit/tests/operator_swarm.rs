@@ -26,3 +26,8 @@ fn histories_with_witnesses_keep_the_rules() {
     let statistics = OperatorSwarm::of_seeds(first..first + RUNS).run();
     assert!(statistics.count("handovers of witnesses") > 0, "{statistics}");
 }
+
+#[test]
+fn full_member_that_was_added_as_a_witness_starts_again_after_its_removal() {
+    let _ = OperatorSwarm::of_seeds(1_000_160..1_000_161).run();
+}

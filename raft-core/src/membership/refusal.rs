@@ -84,9 +84,9 @@ pub enum MembershipRefusal {
         "node {0} cannot change between witness and full member; remove it, and add it again with an empty store"
     )]
     OtherKind(NodeId),
-    /// The leader would lose its vote, and the witnesses could not bring any remaining full voter up to date.
+    /// A full copy would lose its vote, and the witnesses could not bring any remaining full follower up to date.
     #[error(
-        "node {0} has the only full copy; try again when a full member that stays has caught up"
+        "node {0} has the only full copy, or would have; try again when a full member that stays has caught up"
     )]
     LastFullCopy(NodeId),
     /// The host of the leader permits no witness.

@@ -1,18 +1,22 @@
 //! Hosts that are witnesses in some of their groups.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_core::{GroupId, NodeId};
 use raft_server_groups::{Decommission, GroupHost, Start};
 use raft_server_node::{BoxError, NewCluster};
 use raft_transport_mem::Hub;
+use tokio::sync::mpsc;
 
 use crate::cluster::{PATIENCE, builder, member, read, three_hosts, until, voters, write};
 use crate::machine::Text;
 
 /// Host N is the witness of group N.
 async fn three_groups(hub: &Hub) -> Vec<GroupHost> {
-    let hosts = three_hosts(hub, |it| it.sleep_after(Duration::from_millis(50))).await;
+    with_groups(three_hosts(hub, |it| it.sleep_after(Duration::from_millis(50))).await).await
+}
+
+async fn with_groups(hosts: Vec<GroupHost>) -> Vec<GroupHost> {
     for (group, full) in [(1, 1), (2, 2), (3, 0)] {
         for (node, host) in (1..).zip(&hosts) {
             let start = Start::create(NewCluster::empty(voters(1..=3).with_witness(NodeId(group))));
@@ -73,4 +77,52 @@ async fn decommission_replaces_each_member_by_one_of_its_kind() {
     hosts[2].decommission(&plan, PATIENCE).await.unwrap();
     assert_eq!([1, 2, 3].map(|group| member(&spare, group).is_witness()), [false, false, true]);
     assert_eq!(read(&spare, 1).await, "a");
+}
+
+#[tokio::test]
+async fn host_that_has_lost_its_disk_is_told_its_kind_in_a_busy_group() {
+    let hub = Hub::new();
+    let hosts = with_groups(three_hosts(&hub, |it| it).await).await;
+    hosts[2].shutdown().await;
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(1) {
+        write(&hosts[0], 3, "").await;
+    }
+    let (empty, (told, mut kinds)) = (builder(&hub, 3).start().await.unwrap(), mpsc::channel(1));
+    empty.on_unknown_group(move |unknown| {
+        if unknown.group == GroupId(3) && unknown.is_from_leader {
+            let _ = told.try_send(unknown.is_witness);
+        }
+    });
+    while kinds.is_empty() && began.elapsed() < PATIENCE {
+        write(&hosts[0], 3, "").await;
+    }
+    assert_eq!(kinds.try_recv(), Ok(true));
+    let incarnation =
+        empty.create_witness(GroupId(3), Start::join()).await.unwrap().identity().incarnation;
+
+    member(&hosts[0], 3).replace_member(NodeId(3), incarnation, PATIENCE).await.unwrap();
+}
+
+#[tokio::test]
+async fn witness_that_is_low_on_space_keeps_nothing_for_a_full_member() {
+    let (hub, mut hosts) = (Hub::new(), Vec::new());
+    for (node, free) in [(1, 1 << 40), (2, 1 << 40), (3, 900 << 20)] {
+        let host = builder(&hub, node).reserve_bytes(1 << 30).free_bytes(move || Ok(free));
+        hosts.push(host.start().await.unwrap());
+    }
+    let start = || Start::empty(voters(1..=2).with_witness(NodeId(3)));
+    let witness = hosts[2].create_witness(GroupId(1), start()).await.unwrap();
+    for host in &hosts[..2] {
+        host.create(GroupId(1), start(), Text::default()).await.unwrap();
+    }
+    let leader = member(&hosts[0], 1);
+    leader.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    hub.isolate(NodeId(2));
+    for _ in 0..64 {
+        leader.propose_within(vec![b'a'; 128 << 10].into(), PATIENCE).await.unwrap();
+    }
+    assert!(witness.status().await.raft.log_bytes < 6 << 20);
+    let report = hosts[0].report().await;
+    assert!(report.members().any(|it| it.full_copies == Some(1)));
 }

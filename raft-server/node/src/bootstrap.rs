@@ -84,6 +84,16 @@ impl Bootstrap {
         if let Some(term) = self.term_floor.filter(|&term| term > TERM_FLOOR_MAX) {
             return Err(StartError::TermFloor(term));
         }
+        // A witness cannot compare first states, so it must not pass the first entry from one founder to another.
+        let founders = &self.membership;
+        if self.first_state.is_some()
+            && founders.full_voters().count() > 1
+            && !founders.is_quorum(|it| !founders.is_witness(it))
+        {
+            return Err(StartError::Missing(
+                "fewer witnesses than full members among founders with a state",
+            ));
+        }
         let is_witness = self.membership.is_witness(node);
         // A later member with the id of a founder may be of the other kind.
         self.other_kind = (self.membership.contains(node) && is_witness != config.is_witness())

@@ -32,13 +32,15 @@ pub fn mark_witness_store(store: &dyn SnapshotStore) -> Result<(), SnapshotError
 }
 
 /// Whether a log names this node as a witness. `None` unless it pins this incarnation, or has only its founders.
+///
+/// A learner may be a full member that was added as a witness by mistake: it gets the log when it is removed.
 pub(crate) fn is_witness_by_log(log: &Recovered, own: Identity) -> Option<bool> {
     let (index, membership) = log.memberships.iter().rfind(|it| it.1.contains(own.node))?;
     let is_founder = (*index, log.terms.last()) == (log.base.index, log.base);
     membership
         .incarnation(own.node)
         .map_or(is_founder, |pinned| pinned == own.incarnation)
-        .then(|| membership.is_witness(own.node))
+        .then(|| membership.is_witness(own.node) && (is_founder || membership.is_voter(own.node)))
 }
 
 /// Takes the place of the state machine. The core gives it no entries, so it only refuses local queries.

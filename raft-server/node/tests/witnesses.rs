@@ -242,6 +242,24 @@ async fn recovery_takes_no_witness_and_names_the_writes_that_only_it_has() {
         Err(Objection::WitnessAhead { node: 3, .. })
     ));
     assert_eq!(plan(&full, &witness, &[2], Force::Yes).unwrap().members, [2]);
+
+    // The log of a learner reaches that of the witness, but only with entries of an earlier term.
+    let mut other = witness.report().clone();
+    let mut learner = full.report().clone();
+    (learner.node, learner.last_index) = (9, other.last_index);
+    other.last_term += 1;
+    let with = |other| {
+        full.plan(&RecoveryRequest {
+            survivors: [(NodeId(2), MemberInfo::default())].into(),
+            others: vec![other, learner.clone()],
+            force: Force::No,
+            first_command: None,
+            term_floor: Term(0),
+        })
+    };
+    assert!(matches!(with(other.clone()), Err(Objection::WitnessAhead { .. })));
+    other.cluster.push('0');
+    assert!(matches!(with(other), Err(Objection::OtherCluster { .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -255,4 +273,23 @@ async fn restored_cluster_may_begin_with_a_witness() {
     new.site.stop(&[1]).await;
     assert_eq!(new.site.count(2).await, "2");
     assert!(new.node(3).status().await.raft.first_index > LogIndex(2));
+
+    let even = NewCluster::from_backup(
+        founders().with_witness(NodeId(4)),
+        old.node(1).backup(LONG).await.unwrap(),
+    );
+    let started = World::default().start(1, false, |it| it.create_cluster(even)).await;
+    assert!(started.unwrap_err().to_string().contains("fewer witnesses"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn founders_with_a_witness_refuse_a_founder_of_an_earlier_release() {
+    let mut world = World::default();
+    world.site.earlier_release.push(2);
+    let mut founders = founders();
+    founders.nodes.entry(NodeId(2)).or_default().priority = raft_core::Priority::NEVER;
+    for id in 1..=3 {
+        world.start(id, id == 3, |it| it.bootstrap(founders.clone())).await.unwrap();
+    }
+    world.site.until(1, |it| it.others.get(&NodeId(2)) == Some(&Conflict::EarlierRelease)).await;
 }

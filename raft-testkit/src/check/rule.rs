@@ -244,9 +244,7 @@ impl Rule {
             }
             Self::CompactedAfterApply => "only durably applied entries are compacted",
             Self::OneSnapshotTransfer => "a node sends another one at most one snapshot at a time",
-            Self::WitnessesOnlyKeepTheLog => {
-                "a witness serves nothing, and keeps what a full voter lacks"
-            }
+            Self::WitnessesOnlyKeepTheLog => "a witness only keeps what full voters lack",
             Self::PermittedByModel => "every step of a node is a sequence of actions of the model",
         }
     }

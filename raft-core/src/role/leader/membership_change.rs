@@ -334,7 +334,15 @@ fn check_full_copy(
                 && state.log().term_at(replication.match_index(voter)) == Some(state.term())
     };
     let has_witnesses = target.has_witnesses() || state.membership().has_witnesses();
-    if has_witnesses && !target.full_voters().any(is_copy) {
+    // Nor does the second copy leave in favour of voters that only this node can bring up to date.
+    let others = || target.full_voters().filter(|&voter| voter != state.id());
+    let is_second = |voter| {
+        voter != state.id() && is_copy(voter) && replication.has_recent_contact_with(state, voter)
+    };
+    let loses_second = others().next().is_some()
+        && !others().any(|voter| replication.is_covered(state, voter))
+        && state.membership().full_voters().any(is_second);
+    if has_witnesses && (loses_second || !target.full_voters().any(is_copy)) {
         return Err(MembershipRefusal::LastFullCopy(state.id()));
     }
     Ok(())

@@ -70,10 +70,15 @@ impl Driver {
             return true;
         }
         self.tell(leader, HealthMessage::Own(self.health.own));
-        // Any full member serves more than a witness.
-        if self.core.membership().is_witness(leader)
-            || !self.health.declines(leader, &self.core, self.now)
-        {
+        let declines = if self.shared.is_witness {
+            // Its leader then has it keep no committed entries.
+            self.is_low_on_space()
+        } else {
+            // Any full member serves more than a witness.
+            !self.core.membership().is_witness(leader)
+                && self.health.declines(leader, &self.core, self.now)
+        };
+        if !declines {
             return true;
         }
         let response = TimeoutNowResponse { reason: DeclineReason::StorageStalled };

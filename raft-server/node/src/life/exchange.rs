@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_core::{Body, Incarnation, LogId, Message, NodeId, Term};
+use raft_core::{Body, Incarnation, LogId, Message, NodeId, RoleKind, Term};
 
 use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
 use super::introduction::{self, Introduction, Kind, Occasion};
@@ -67,7 +67,16 @@ impl Life {
                 return;
             }
             let peer = self.gate.entry(message.to, Way::Message, &self.own.in_force.1);
-            let passage = peer.passage(message.to_incarnation, false, self.own.is_strict);
+            let mut passage = peer.passage(message.to_incarnation, false, self.own.is_strict);
+            let is_silent = around.now.since(peer.sent_at.max(peer.heard_at))
+                > around.core.election_timeout_min();
+            if (passage == Passage::Unchecked || passage == Passage::Open && is_silent)
+                && around.core.role() == RoleKind::Leader
+                && self.own.in_force.1.is_witness(message.to)
+            {
+                // Its host may lack the group, and only an introduction tells it which kind to create.
+                passage = Passage::Held;
+            }
             if passage != Passage::Open && peer.asks(around.now, pause(peer, passage, around)) {
                 self.introduce(
                     (message.to, message.to_incarnation),
@@ -138,7 +147,7 @@ impl Life {
         let has_first_state = matches!(own.origin, Some(Origin::STATE | Origin::BACKUP))
             && around.core.commit_index() == LogId::FIRST_STATE.index;
         let peer = self.gate.entry(from.0, Way::Message, &self.own.in_force.1);
-        peer.has_sent = true;
+        (peer.has_sent, peer.sent_at) = (true, around.now);
         let is_earlier = matches!(peer.knowledge, Knowledge::EarlierRelease);
         let mut passage = peer.passage(from.1, leads(&message), self.own.is_strict);
         if passage == Passage::Unchecked && has_first_state && is_append && !is_earlier {

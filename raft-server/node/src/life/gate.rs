@@ -31,6 +31,8 @@ pub(super) struct Peer {
     probed_at: Option<Timestamp>,
     /// Whether a message of its core has arrived.
     pub(super) has_sent: bool,
+    /// When the last one has.
+    pub(super) sent_at: Timestamp,
     held: VecDeque<Held>,
 }
 
@@ -94,6 +96,7 @@ impl Gate {
             asked_at: None,
             probed_at: None,
             has_sent: false,
+            sent_at: heard_at,
             held,
         });
         self.0.last_mut().expect("it was just added")

@@ -130,7 +130,8 @@ impl Leading {
                     && !view.is_accepted(peer)
                     && waited >= config.heartbeat_interval.saturating_mul(PATIENCE)
         };
-        if !view.own.is_strict && view.members().any(may_be_earlier) {
+        let admits_earlier = !view.own.is_strict && !view.own.in_force.1.has_witnesses();
+        if admits_earlier && view.members().any(may_be_earlier) {
             tracing::info!(target: TARGET, "a founder may run an earlier release: the history gets an identity once all are upgraded");
             self.is_opening = false;
             return false;

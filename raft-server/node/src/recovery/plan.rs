@@ -138,7 +138,7 @@ pub enum Objection {
     /// A witness has entries that all survivors lack. It can be overridden.
     #[error(
         "the log of witness {node} ends in entry {index}, which no survivor has: writes would be lost; bring back another \
-         full member, or force the recovery"
+         full member, or force the recovery if the survivors elect no leader with the witness"
     )]
     WitnessAhead {
         /// The witness.
@@ -253,7 +253,7 @@ impl Plan {
     }
 }
 
-fn check_reports(own: &Report, others: &[Report]) -> Result<(), Objection> {
+pub(super) fn check_reports(own: &Report, others: &[Report]) -> Result<(), Objection> {
     if own.voters.is_empty() {
         return Err(Objection::NoMembership);
     }

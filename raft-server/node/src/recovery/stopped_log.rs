@@ -10,7 +10,7 @@ use raft_core::{
     Persist, PersistId, Recovered, Term,
 };
 
-use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED};
+use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED, check_reports};
 use super::report::{PendingRecovery, Report};
 use crate::history::{HistoryId, Origin};
 use crate::witness::MARKER;
@@ -125,9 +125,14 @@ impl StoppedLog {
         if let Some(node) = witnesses.iter().map(|it| it.node).chain(marked).find(survives) {
             return Err(Objection::Witness(node));
         }
+        check_reports(&self.report, &request.others)?;
         let mut others = request.others.clone();
         others.retain(|other| {
-            full.iter().any(|it| it.last_index >= other.first_index.saturating_sub(1))
+            // Uncommitted entries of another term may differ from those of the witness.
+            let common = |it: &Report| {
+                if it.last_term >= other.last_term { it.last_index } else { it.commit_index }
+            };
+            full.iter().any(|it| common(it) >= other.first_index.saturating_sub(1))
                 || !is_witness(&other)
         });
         let ahead =

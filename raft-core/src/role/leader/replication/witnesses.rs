@@ -79,10 +79,18 @@ impl Replication {
         if state.is_witness() || !membership.voters.contains(&state.id()) {
             return None;
         }
+        // A witness declines while it is low on disk space. One full copy is better than no quorum.
+        let has_room = !self
+            .progress
+            .iter()
+            .any(|(&peer, it)| it.is_witness && self.has_declined(state, peer));
         let full = self.progress.iter().filter(|&(&peer, it)| {
             !it.is_witness && it.departure.is_none() && (!it.is_silent || membership.is_voter(peer))
         });
-        let held = full.map(|(_, it)| it.match_index).fold(state.commit_index(), Ord::min);
+        let held = full
+            .filter(|_| has_room)
+            .map(|(_, it)| it.match_index)
+            .fold(state.commit_index(), Ord::min);
         Some(within_budget(state, held).min(state.log().persisted()))
     }
 
