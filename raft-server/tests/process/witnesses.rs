@@ -26,6 +26,9 @@ fn started(settings: &str) -> (Cluster, u64) {
 }
 
 fn add_witness(cluster: &Cluster) {
+    let mistaken =
+        || cluster.run(&["members", "add", &cluster.member(3), "--if-version", "999"]).stderr;
+    until_contains(mistaken, "runs as a witness");
     cluster.succeed(&["members", "add", &cluster.member(3), "--witness", "--wait", "30"]);
     expect_voting_witness(cluster);
 }
@@ -128,8 +131,15 @@ fn member_keeps_its_kind() {
     cluster.status(3);
     let incarnation = cluster.identity(3).incarnation.to_string();
     cluster.succeed(&["members", "replace", "3", "--incarnation", &incarnation]);
+    until_contains(|| cluster.status(3).problem.unwrap_or_default(), "does not vote");
     cluster.succeed(&["members", "promote", "3"]);
     expect_voting_witness(&cluster);
+    cluster.succeed(&["settings", "set", "compaction_snapshot_bytes=9999999GiB"]);
+    cluster.succeed(&["settings", "set", "compaction_follower_bytes=9999999GiB"]);
+    until_contains(|| cluster.status(3).problem.unwrap_or_default(), "no room");
+    cluster.kill(3);
+    let problem = || cluster.status(cluster.elected()).problem.unwrap_or_default();
+    until_contains(problem, "no connection to witness 3");
     cluster.stop();
     for (node, witnesses, part) in [
         (3, "2", "belongs to a witness"),
@@ -151,7 +161,7 @@ fn restored_and_recovered_clusters_begin_without_their_witness() {
     cluster.kill_all();
     cluster.recover(3, &["--apply", "--force"]).expect(78, &["witness"]);
     assert!(!cluster.data_dir(3).join("store").exists());
-    cluster.recover(1, &["--apply"]).success();
+    cluster.recover(1, &["--apply"]).expect(0, &["witness 3 may have later writes"]);
     cluster.start(1);
     cluster.expect_written([0]);
 

@@ -87,6 +87,8 @@ fn import_as(
     is_followed: bool,
 ) -> Result<ImportedSummary, Failure> {
     check_empty(&config.data_dir)?;
+    // Refuses a witness before the file is sorted on its disk.
+    check_space(config, 0)?;
     // Opening a pipe would wait for its writer.
     let Some(metadata) = fs::metadata(file).ok().filter(fs::Metadata::is_file) else {
         let advice = "name a file of `etcdctl snapshot save`, or member/snap/db in the data directory of etcd";

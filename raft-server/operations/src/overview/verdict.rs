@@ -1,6 +1,6 @@
 //! The state of a cluster in one line.
 
-use raft_server_port::admin::ONE_FULL_COPY;
+use raft_server_port::admin::{ONE_FULL_COPY, WITNESS_LEADS};
 use serde::Serialize;
 
 use super::member::MemberOverview;
@@ -56,6 +56,9 @@ impl Verdict {
             return verdict(Level::Unavailable, format!("no leader; {why}{further}"));
         };
         let leading = members.iter().find(|member| member.listed.node == leader);
+        if leading.is_some_and(|it| it.listed.part == "witness") {
+            return verdict(Level::Unavailable, WITNESS_LEADS.to_owned());
+        }
         if leading.and_then(|member| member.overview.as_ref()?.disk).is_some_and(|it| it.is_low) {
             let text = format!("the leader, node {leader}, refuses writes: its disk is full");
             return verdict(Level::Unavailable, text);

@@ -63,7 +63,12 @@ impl Administration {
             return Reply::Invalid("only a new member can be a witness".to_owned());
         };
         let change = MembershipChange::AddLearner { node, info: info.into_witness() };
-        changed(self.node.change_membership(change, if_version).await)
+        match self.node.change_membership(change, if_version).await {
+            Err(ChangeMembershipError::Refused(Refusal::Membership(
+                passing @ MembershipRefusal::ChangeInProgress { .. },
+            ))) => Reply::Unavailable(passing.to_string()),
+            outcome => changed(outcome),
+        }
     }
 
     pub(crate) async fn send_recording(
@@ -91,9 +96,7 @@ impl Administration {
 fn changed(outcome: Result<LogIndex, ChangeMembershipError>) -> Reply {
     match outcome {
         Ok(version) => Reply::MembershipChanged(version),
-        Err(ChangeMembershipError::Refused(Refusal::Membership(refusal)))
-            if !matches!(refusal, MembershipRefusal::ChangeInProgress { .. }) =>
-        {
+        Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => {
             Reply::Invalid(refusal.to_string())
         }
         Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {

@@ -6,7 +6,7 @@ use raft_server_protocol::wire::{ExplanationReport, FindingReport};
 /// The present explanation.
 pub async fn explain(node: &NodeHandle) -> ExplanationReport {
     let explanation = node.explain().await;
-    let kind = node.is_witness().then(|| ("witness", "it votes, and has no state".to_owned()));
+    let kind = node.is_witness().then(|| ("witness", "this node has no state".to_owned()));
     let lines = kind.into_iter().chain(explanation.lines());
     let findings =
         lines.map(|(topic, text)| FindingReport { topic: topic.to_owned(), text }).collect();

@@ -15,4 +15,4 @@ pub use refusals::{invalid, whole_millis};
 pub use requests::Administration;
 pub use saves::{NoRecording, RECORDING_PART_BYTES, SAVE_PART_BYTES, Saves};
 pub use settings::report as settings_report;
-pub use status::{ONE_FULL_COPY, release, status};
+pub use status::{ONE_FULL_COPY, WITNESS_LEADS, release, status};

@@ -80,7 +80,7 @@ pub(super) fn further_instructions(
     // A shell would expand the brackets of an IPv6 address.
     let quote = if member.peer.contains('[') { "'" } else { "" };
     let (flag, first) = if config.is_witness() {
-        ("witness", format!("`witnesses = {:?}`", config.witnesses))
+        ("witness", format!("`witnesses = {:?}` (above all [[members]])", config.witnesses))
     } else {
         ("promote", format!("\"{}\" to `endpoints` in the client files,", member.client))
     };

@@ -10,6 +10,7 @@ use raft_server_operations::data::node_record::first_membership;
 use raft_server_operations::data::ownership::KeptOwner;
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::restore::term_floor;
+use raft_server_operations::terminal::stderr::note;
 use raft_server_protocol::program_name::PROGRAM;
 use serde_json::json;
 
@@ -74,6 +75,10 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
         term_floor: term_floor(last_term, args.term_floor.chosen()),
     };
     let plan = inspected.log.plan(&request);
+    let mut unseen = plan.iter().flat_map(|it| &it.not_inspected);
+    if let Some(node) = unseen.find(|it| inspected.log.membership().is_witness(NodeId(**it))) {
+        note(format_args!("witness {node} may have later writes: start it, or pass its --report"));
+    }
     let objection = plan.as_ref().err().map(text::objection);
     if args.output != Format::Json {
         let inspection =

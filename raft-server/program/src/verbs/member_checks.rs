@@ -15,6 +15,8 @@ use tokio::time::{sleep, timeout};
 
 /// The pause before a node that knows no leader is asked again.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long a new node is asked for its kind. It need not run yet.
+const KIND_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// Why the change is probably a mistake, if it is.
 pub(super) async fn objection(
@@ -48,6 +50,24 @@ pub(super) async fn objection(
     }
     let leader = overview_of(members.iter().find(|it| it.leader)).await;
     Ok(leader.and_then(|leader| lost_quorum(&members, *node, &leader)))
+}
+
+/// Refuses a new node that already runs as the other kind. It would stay a learner until it is removed.
+pub(super) async fn check_kind(
+    client: &Client,
+    node: NodeId,
+    address: &str,
+    is_witness: bool,
+) -> Result<(), Error> {
+    if let Ok(Ok(status)) = timeout(KIND_TIME_MAX, client.status_of(address)).await
+        && status.node == node
+        && status.is_witness() != is_witness
+    {
+        let kind = if is_witness { "a full member: omit" } else { "a witness: add" };
+        let reason = format!("node {node} runs as {kind} --witness, or correct its `witnesses`");
+        return Err(Error::MembershipNotChanged { reason });
+    }
+    Ok(())
 }
 
 /// Names a member whose release has no witnesses. Such a member would only close the connection.

@@ -14,7 +14,7 @@ use raft_server_protocol::wire::{MemberChange, QUORUM_AT_RISK};
 use tokio::time::Instant;
 
 use super::cluster_args::ClusterArgs;
-use super::member_checks::{check_releases, objection};
+use super::member_checks::{check_kind, check_releases, objection};
 use super::outcome::{Ended, VerbError};
 use crate::duration_args::seconds_or_time;
 
@@ -241,6 +241,7 @@ fn refusal(reason: &str) -> Error {
 async fn add(args: AddArgs) -> Result<Ended, VerbError> {
     let Member { id, peer, client: client_address } = checked(args.member)?;
     let node = NodeId(id);
+    let address = client_address.clone();
     let add = MemberChange::Add {
         node,
         peer_address: peer,
@@ -249,6 +250,8 @@ async fn add(args: AddArgs) -> Result<Ended, VerbError> {
     };
     let (client, printer) = args.change.cluster.client()?;
     let if_version = args.change.if_version.map(LogIndex);
+    // With a client of its own, so that the change is not sent to the new node.
+    check_kind(&args.change.cluster.client()?.0, node, &address, args.witness).await?;
     let mut version = if args.witness {
         check_releases(&client).await?;
         client.add_witness(add, if_version).await?
