@@ -14,8 +14,8 @@ use std::time::Instant;
 
 use raft_core::ports::{PeerRefusal, SnapshotMetadata};
 use raft_core::{
-    Config, Contradiction, Explanation, Identity, LogIndex, Membership, NodeId, Recovered,
-    RoleKind, Round, Settings, Term, Timestamp,
+    Config, Contradiction, Explanation, FollowerFinding, Identity, LogIndex, Membership, NodeId,
+    Recovered, RoleKind, Round, Settings, Term, Timestamp,
 };
 
 use crate::error::StopReason;
@@ -303,6 +303,21 @@ impl PublishedStatus {
             full_copies: core.full_copies(),
             at: Instant::now(),
         }
+    }
+
+    /// Takes the members that have lost their disks out of the full copies. The core takes them for silent.
+    pub(crate) fn without_wiped(mut self, is_wiped: impl Fn(NodeId) -> bool) -> Self {
+        let Some(counted) = self.full_copies else { return self };
+        let findings = &mut self.explanation.findings;
+        let is_counted =
+            |&node: &NodeId| !findings.contains(&FollowerFinding::BeyondWitness { node }.into());
+        let wiped =
+            self.raft.membership.full_voters().filter(is_counted).filter(|&it| is_wiped(it));
+        let count = counted.saturating_sub(wiped.count());
+        findings.extend(
+            (counted >= 2 && count < 2).then(|| FollowerFinding::FullCopies { count }.into()),
+        );
+        Self { full_copies: Some(count), ..self }
     }
 
     fn empty(identity: Identity) -> Self {

@@ -293,3 +293,14 @@ async fn founders_with_a_witness_refuse_a_founder_of_an_earlier_release() {
     }
     world.site.until(1, |it| it.others.get(&NodeId(2)) == Some(&Conflict::EarlierRelease)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn member_that_has_lost_its_disk_is_no_full_copy() {
+    let mut world = World::default().found().await;
+    world.site.wipe(&[2]).await;
+    assert_eq!(world.node(1).status().await.counters.full_copies, Some(2));
+    world.start(2, false, |it| it.bootstrap(founders())).await.unwrap();
+    world.site.until(2, |it| it.has_lost_data).await;
+    assert_eq!(world.node(1).status().await.counters.full_copies, Some(1));
+    assert!(world.node(1).explain().await.to_string().contains("one full copy"));
+}

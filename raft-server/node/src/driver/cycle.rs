@@ -408,7 +408,8 @@ impl Driver {
         if !arrivals.status_requests.is_empty() {
             // The time of a sleep would look like a loss of contact.
             let now = if self.is_resting() { Timestamp(0) } else { self.now };
-            self.shared.publish_status(PublishedStatus::of(&self.core, now));
+            let status = PublishedStatus::of(&self.core, now);
+            self.shared.publish_status(status.without_wiped(|it| self.life.knows_as_wiped(it)));
         }
         for waiting in arrivals.status_requests.drain(..).chain(self.taken_commands.drain(..)) {
             let _ = waiting.send(());

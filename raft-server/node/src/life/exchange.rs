@@ -101,6 +101,11 @@ impl Life {
         }
     }
 
+    /// Whether a member is known to run on a new disk, and is not replaced yet.
+    pub(crate) fn knows_as_wiped(&self, member: NodeId) -> bool {
+        self.gate.has_lost_data(member, self.own.description.cluster, &self.own.in_force.1)
+    }
+
     /// Whether the host messages of a peer are dropped.
     pub(crate) fn refuses(&self, peer: NodeId) -> bool {
         self.gate.get(peer).is_some_and(|peer| peer.conflict(self.own.is_strict).is_some())

@@ -107,6 +107,19 @@ impl Gate {
         self.introduced().any(|(peer, _)| peer.sender.node == node)
     }
 
+    /// Whether this member has introduced itself with a later incarnation than the one that the membership pins.
+    pub(super) fn has_lost_data(
+        &self,
+        node: NodeId,
+        cluster: ClusterId,
+        members: &Membership,
+    ) -> bool {
+        self.introduced().any(|(Introduction { sender, .. }, _)| {
+            (sender.cluster, sender.node) == (cluster, node)
+                && members.incarnation(node).is_some_and(|pinned| pinned < sender.incarnation)
+        })
+    }
+
     /// Forgets what has arrived in the other way from the sender of this introduction, or from an earlier incarnation.
     pub(super) fn forget_superseded(&mut self, new: &Introduction, way: Way, cluster: ClusterId) {
         let new = &new.sender;
