@@ -135,7 +135,7 @@ def full_disk(book):
     book.step()
     book.nodes[3].leave_free(DISK_MIB)
     book.step()
-    revision = re.search(r"leader +(\d+ +){2}\S+ +(\d+ +){2}(\d+)", book.step())[3]
+    revision = max(re.findall(r"(?:leader|follower) +(?:\d+ +){2}\S+ +(?:\d+ +){2}(\d+)", book.step()), key=int)
     # The leader keeps the entries that a follower lacks.
     last = book.nodes[1].status()["log"]["last_index"]
     book.trial.until("node 3 to catch up", 60, lambda: book.nodes[3].status()["log"]["applied_index"] >= last)
