@@ -214,8 +214,10 @@ async fn routes_in_another_server_have_the_metric_of_every_alert() {
     stream.read_to_string(&mut page).await.unwrap();
     assert!(page.contains("\nraft_client_response_bytes_peak 204803\n"), "{page}");
     let alerts = include_str!("../monitoring/alerts.yml").split([' ', '(', '\n']);
+    // Prometheus adds the first, and only a cluster with a witness has the second.
+    let is_expected = |name: &&str| !["up", "raft_full_copies"].contains(name);
     let names: Vec<_> =
-        alerts.filter_map(|it| Some(it.split_once("{job")?.0)).filter(|it| *it != "up").collect();
+        alerts.filter_map(|it| Some(it.split_once("{job")?.0)).filter(is_expected).collect();
     assert!(
         names.len() > 20 && names.iter().all(|it| page.contains(&format!("\n{it}"))),
         "{names:?}\n{page}"

@@ -12,6 +12,7 @@ use raft_server_node::NodeHandle;
 use raft_server_protocol::roles::{Role, name_of};
 use raft_server_protocol::wire::{
     AnyRequest, Call, FrameError, HostCall, Refusal, Reply, RequestBody, ResponseBody,
+    SnapshotRequest, SnapshotResponse,
 };
 use raft_transport_quic::tls::PeerIdentity;
 
@@ -155,6 +156,13 @@ impl Client<'_> {
 
     async fn respond(&self, body: RequestBody) -> ChargedResponse {
         use RequestBody::{Explain, Members, Membership, Ping, Status};
+        if body == RequestBody::Snapshot(SnapshotRequest::CompactLog)
+            && let Some(admin) = self.selected.admin.as_ref().filter(|it| it.node.is_witness())
+        {
+            // The leader decides what a witness keeps, so this only reads the status.
+            let first_index = admin.node.status().await.raft.first_index;
+            return (ResponseBody::Snapshot(SnapshotResponse::Compacted { first_index }), None);
+        }
         if self.port.host.is_none()
             && !matches!(body, Explain | Members | Membership | Ping | Status)
         {

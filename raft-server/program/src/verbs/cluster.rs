@@ -29,12 +29,7 @@ pub(crate) async fn transfer(args: TransferArgs) -> Result<Ended, VerbError> {
 
 pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
     let (admin, client) = Admin::native(&args)?;
-    let compact = async |address: &str| match client.status_of(address).await? {
-        // The leader decides what a witness keeps.
-        status if status.is_witness() => Ok(status.first_index),
-        _ => client.compact_log(address).await,
-    };
-    let results = at_each_node(&admin, compact).await;
+    let results = at_each_node(&admin, async |address| client.compact_log(address).await).await;
     Printer::new(args.output).logs_compacted(&results).map_err(VerbError::Print)?;
     match results.iter().filter(|(_, result)| result.is_err()).count() {
         0 => Ok(Ended::Done),
