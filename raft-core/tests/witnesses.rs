@@ -1,8 +1,8 @@
 //! Witnesses: guards, the size of their logs, and times. The scenario files have the single failures.
 
 use raft_core::{
-    FollowerProposals, FollowerReads, MemberInfo, Membership, MembershipChange, MembershipError,
-    NodeId,
+    Body, DeclineReason, FollowerProposals, FollowerReads, MemberInfo, Membership,
+    MembershipChange, MembershipError, NodeId, Rpc, TimeoutNowResponse,
 };
 use raft_testkit::{Cluster, Crash, Timers, any, install_snapshot, leader_is};
 
@@ -202,4 +202,22 @@ fn failover_to_a_survivor_that_lags_takes_at_most_twice_as_long() {
         );
         assert!(found[0] <= 2 * usual[0] && found[1] <= 2 * usual[1]);
     }
+}
+
+/// A witness declines while its disk is low on space.
+#[test]
+fn witness_that_declines_keeps_what_a_follower_in_contact_lacks() {
+    let mut c = led_by_node_1(two_and_one().keep(0));
+    c.cut(1, 2);
+    c.heartbeat(1);
+    c.send(any().to(3));
+    c.alter(any().to(3), |message| {
+        (message.from, message.to) = (message.to, message.from);
+        let decline = TimeoutNowResponse { reason: DeclineReason::StorageStalled };
+        message.rpc =
+            Rpc::new(message.term(), Body::TimeoutNowResponse(decline)).expect("it has no entries");
+    });
+    c.deliver_all();
+    propose(&mut c, 3);
+    c.expect_base(3, 1);
 }

@@ -105,7 +105,7 @@ async fn host_that_has_lost_its_disk_is_told_its_kind_in_a_busy_group() {
 }
 
 #[tokio::test]
-async fn witness_that_is_low_on_space_keeps_nothing_for_a_full_member() {
+async fn witness_that_is_low_on_space_keeps_nothing_for_a_silent_full_member() {
     let (hub, mut hosts) = (Hub::new(), Vec::new());
     for (node, free) in [(1, 1 << 40), (2, 1 << 40), (3, 900 << 20)] {
         let host = builder(&hub, node).reserve_bytes(1 << 30).free_bytes(move || Ok(free));
@@ -119,6 +119,13 @@ async fn witness_that_is_low_on_space_keeps_nothing_for_a_full_member() {
     let leader = member(&hosts[0], 1);
     leader.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
     hub.isolate(NodeId(2));
+    let lacked = leader.status().await.raft.last_log.index.next();
+    let dropped = async {
+        while witness.status().await.raft.first_index <= lacked {
+            leader.propose_within("a".into(), PATIENCE).await.unwrap();
+        }
+    };
+    tokio::time::timeout(PATIENCE, dropped).await.unwrap();
     for _ in 0..64 {
         leader.propose_within(vec![b'a'; 128 << 10].into(), PATIENCE).await.unwrap();
     }

@@ -16,11 +16,11 @@ use crate::slots::Signal;
 const TARGET: &str = "raft_server::groups::host";
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The leaders that wake after one sample. They stay awake until they have transferred their leadership.
+/// The groups that wake after one sample. Leaders stay awake until they have transferred their leadership.
 const WOKEN_MAX: usize = 256;
 
 /// Samples the disks of the log and of the snapshots. When the space has become low, each group that this host
-/// leads wakes once, to look for a healthier voter.
+/// leads wakes once, to look for a healthier voter. So does each witness, to have its log trimmed.
 pub(super) async fn watch_space(parts: &Parts) -> Infallible {
     let options = (parts.snapshot_options)(SnapshotOptions::new(MemSnapshotStore::new()));
     let (check, space) = (options.low_space_check(), &parts.log.space);
@@ -44,10 +44,12 @@ pub(super) async fn watch_space(parts: &Parts) -> Infallible {
                 "the disk has less free space than the reserve: this host leaves its leaderships to others"
             );
             let groups = parts.registry.all().into_iter();
-            let led = groups.filter(|(_, phase)| {
-                phase.handle().is_some_and(|it| it.leadership().role == RoleKind::Leader)
+            let concerned = groups.filter(|(_, phase)| {
+                phase
+                    .handle()
+                    .is_some_and(|it| it.leadership().role == RoleKind::Leader || it.is_witness())
             });
-            unwoken = led.map(|(group, _)| group).collect();
+            unwoken = concerned.map(|(group, _)| group).collect();
         } else if was_low && !is_low {
             tracing::info!(target: TARGET, "the disk has its reserve of free space again");
             unwoken.clear();

@@ -79,7 +79,8 @@ impl Replication {
         if state.is_witness() || !membership.voters.contains(&state.id()) {
             return None;
         }
-        // A witness declines while it is low on disk space. One full copy is better than no quorum.
+        // A witness declines while it is low on disk space. One full copy is better than no quorum, but a
+        // follower that keeps responding lacks little, and needs it if this node fails.
         let has_room = !self
             .progress
             .iter()
@@ -88,7 +89,7 @@ impl Replication {
             !it.is_witness && it.departure.is_none() && (!it.is_silent || membership.is_voter(peer))
         });
         let held = full
-            .filter(|_| has_room)
+            .filter(|(_, it)| has_room || takes_entries(state, it))
             .map(|(_, it)| it.match_index)
             .fold(state.commit_index(), Ord::min);
         Some(within_budget(state, held).min(state.log().persisted()))
