@@ -207,7 +207,9 @@ fn failover_to_a_survivor_that_lags_takes_at_most_twice_as_long() {
 /// A witness declines while its disk is low on space.
 #[test]
 fn witness_that_declines_keeps_what_a_follower_in_contact_lacks() {
-    let mut c = led_by_node_1(two_and_one().keep(0));
+    let mut c = led_by_node_1(
+        two_and_one().keep(0).config(|it| it.compaction.follower_bytes_max = 10 * weight()),
+    );
     c.cut(1, 2);
     c.heartbeat(1);
     c.send(any().to(3));
