@@ -86,6 +86,32 @@ fn votes_do_not_count_because_a_request_of_the_same_incarnation_was_accepted() {
     assert_eq!(node.node.role(), RoleKind::PreCandidate);
 }
 
+/// The number of a successor is lower if its clock was early.
+#[test]
+fn voter_with_an_old_configuration_follows_a_successor_with_a_lower_number() {
+    let mut node = Single::new(pinned(&[(1, 1), (2, 5), (3, 1)]));
+    node.receive(3, 1, append_of(entry(1)));
+    let append = || {
+        let slice = LogSlice::empty(entry(1));
+        Body::AppendEntries(AppendEntries { slice, commit: LogIndex(0), round: Round(1) })
+    };
+    node.receive_from((2, 4), 1, append());
+    assert!(node.refusal().is_some(), "no later configuration has this term");
+    node.receive_from((2, 4), 2, append());
+    assert_eq!((node.refusal(), node.node.status().leader), (None, Some(NodeId(2))));
+}
+
+#[test]
+fn request_of_a_predecessor_with_a_higher_number_does_not_exclude_the_admitted_voter() {
+    let mut node = Single::new(pinned(&[(1, 1), (2, 1), (3, 1)]));
+    let request = PreVote { campaign_term: Term(2), last_log: entry(1) };
+    node.receive_from((2, 2), 1, Body::PreVote(request));
+    node.step(Timestamp(0), Input::Campaign);
+    let pre_vote = PreVoteResponse { campaign_term: Term(2), granted: true };
+    node.receive_from((2, 1), 1, Body::PreVoteResponse(pre_vote));
+    assert_eq!((node.refusal(), node.node.role()), (None, RoleKind::Candidate));
+}
+
 /// A voter with an old configuration follows a leader whose incarnation it does not know: only so it
 /// receives the configuration that admits it. If the sender cannot hold a later one, it is refused.
 #[test]

@@ -136,14 +136,14 @@ fn holder(pid: Option<u32>) -> String {
     pid.map_or_else(|| "another process".to_owned(), |pid| format!("process {pid}"))
 }
 
-/// The incarnation comes from the log, so other data with an earlier one has outlived its log.
+/// The incarnation comes from the log, so other data with another one may have outlived its log.
 fn advice(found: &Identity, expected: &Identity) -> &'static str {
     let is_same_node = Identity { incarnation: expected.incarnation, ..*found } == *expected;
     if found.group == HOST_GROUP && expected.group != HOST_GROUP {
         "a single node cannot use the directory of a host of many groups: use another directory"
     } else if found.group != HOST_GROUP && expected.group == HOST_GROUP {
         "a host of many groups cannot use the directory of a single node: use another directory"
-    } else if is_same_node && found.incarnation < expected.incarnation {
+    } else if is_same_node {
         "if the log of this node was lost, move this directory and its other data away without deleting \
          them, and replace the member; otherwise use the directories that belong together"
     } else {

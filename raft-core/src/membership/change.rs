@@ -59,13 +59,17 @@ pub enum MembershipChange {
         /// The member.
         node: NodeId,
     },
-    /// Admits a later incarnation of a member that has lost its data. It enters as a learner, in
+    /// Admits the new incarnation of a member that has lost its data. It enters as a learner, in
     /// one step, and a voter is to be promoted again: the vote and the entries of its predecessor
     /// are lost.
+    ///
+    /// A number below the pinned one, as from a clock that is early, needs
+    /// [`if_version`](MembershipRequest::if_version). Without it the request may be a delayed
+    /// admission of a predecessor.
     Replace {
         /// The member.
         node: NodeId,
-        /// Its incarnation, as the new node reports it. Later than the one that is pinned.
+        /// Its incarnation, as the new node reports it.
         incarnation: Incarnation,
     },
     /// Sets the addresses of a member.
@@ -191,6 +195,21 @@ impl MembershipChange {
         target.check_described(self)?;
         check_incarnations(current, &target)?;
         Ok(target)
+    }
+
+    /// As [`target`](Self::target), for a request that names the version of `current`.
+    pub(crate) fn target_of_version(
+        &self,
+        current: &Membership,
+    ) -> Result<Membership, MembershipRefusal> {
+        if let Self::Replace { node, incarnation } = *self
+            && current.incarnation(node) > Some(incarnation)
+        {
+            let mut unpinned = current.clone();
+            unpinned.nodes.entry(node).or_default().incarnation = None;
+            return self.target(&unpinned);
+        }
+        self.target(current)
     }
 }
 
@@ -331,6 +350,18 @@ mod tests {
         ] {
             assert_eq!(change.target(&current()), Err(refusal), "{change:?}");
         }
+    }
+
+    #[test]
+    fn lower_incarnation_is_admitted_only_with_the_version() {
+        let (node, admitted) = (NodeId(3), Incarnation(5));
+        let replace = |number| MembershipChange::Replace { node, incarnation: Incarnation(number) };
+        let refused = Err(MembershipRefusal::IncarnationNotLater { node, admitted });
+        assert_eq!(replace(4).target(&current()), refused);
+        assert_eq!(replace(5).target_of_version(&current()), refused);
+        let replaced = replace(4).target_of_version(&current()).expect("permitted");
+        assert_eq!(replaced.incarnation(node), Some(Incarnation(4)));
+        assert_eq!(replaced.voters, ids(&[1, 2]));
     }
 
     #[test]

@@ -62,10 +62,11 @@ pub enum MembershipRefusal {
     /// it, and promote it again.
     #[error("node {0} is a voter: replace it to admit another incarnation, and promote it again")]
     IncarnationOfVoter(NodeId),
-    /// A member is replaced only by a later incarnation.
+    /// The incarnation is the admitted one, or is lower and not known to be its successor.
     #[error(
-        "node {node} is admitted as incarnation {admitted}; a replacement needs a later one: if the \
-         node runs as an earlier one, check its clock, then remove the node and add it again"
+        "node {node} is admitted as incarnation {admitted}; a replacement needs a later one, or one that \
+         runs and waits for its admission: check the number, and that the leader reaches the node, or \
+         remove the node and add it again"
     )]
     IncarnationNotLater {
         /// The member.
@@ -101,7 +102,6 @@ pub enum MembershipRefusal {
 mod tests {
     use super::*;
 
-    /// After a wrong, too high incarnation was admitted, no replacement is accepted any more.
     #[test]
     fn refusal_of_an_early_incarnation_names_the_remedy() {
         let admitted = Incarnation(9);

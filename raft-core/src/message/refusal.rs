@@ -23,7 +23,7 @@ pub enum MessageRefusal {
     /// It is addressed to another incarnation of this node.
     #[error("it is addressed to incarnation {0} of this node")]
     WrongIncarnation(Incarnation),
-    /// A later incarnation of its sender is known.
+    /// A higher incarnation of its sender is known, and the membership does not admit this one.
     #[error("its sender is incarnation {sender}, superseded by incarnation {current}")]
     SupersededSender {
         /// The incarnation of the sender.

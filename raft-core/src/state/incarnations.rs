@@ -17,6 +17,8 @@
 //!   later configuration. Otherwise a voter with an old configuration would refuse the only leader
 //!   that can send it the new one. Whether the sender was elected does not depend on this node: its
 //!   voters counted for its own configuration.
+//! - None of this depends on the order of their numbers, which come from clocks. The order only
+//!   separates two incarnations that a configuration does not tell apart.
 //! - A leader pins the incarnation of a member with the first heartbeat after it has met the member and
 //!   committed in its term. Until then a node takes the incarnation of a voter that it has met for the
 //!   pinned one, unless no leader was ever elected: before that a voter has nothing to lose.
@@ -82,16 +84,20 @@ impl Incarnations {
         had_leader: bool,
     ) -> Result<IncarnationChange, MessageRefusal> {
         let (peer, sender) = (message.from, message.from_incarnation);
-        let current = self.current(peer);
-        if let Some(current) = current.filter(|&current| current > sender) {
+        let (current, pinned) = (self.current(peer), membership.incarnation(peer));
+        let configuration = sender_configuration(message, last_log);
+        // A successor may have a lower number than its predecessor.
+        let may_be_admitted = pinned
+            .is_some_and(|it| it == sender || configuration == SenderConfiguration::MayBeLater);
+        if let Some(current) = current.filter(|&current| current > sender && !may_be_admitted) {
             return Err(MessageRefusal::SupersededSender { sender, current });
         }
         // Until the first leader, voters acknowledge nothing.
         // Also if an earlier request of this incarnation was accepted: that does not admit it.
         let is_other_voter =
             |met: &Incarnation| *met != sender && had_leader && membership.is_voter(peer);
-        let admitted = membership.incarnation(peer).or_else(|| current.filter(is_other_voter));
-        match (admitted, sender_configuration(message, last_log)) {
+        let admitted = pinned.or_else(|| current.filter(is_other_voter));
+        match (admitted, configuration) {
             (Some(admitted), SenderConfiguration::NotLater) if admitted != sender => {
                 return Err(MessageRefusal::SenderNotAdmitted { sender, admitted });
             }

@@ -15,6 +15,10 @@ use crate::unpoisoned::lock;
 /// No member has this incarnation. Its snapshot store has the checkpoints of a shard in memory.
 pub(crate) const CHECKPOINTS: Incarnation = Incarnation(u64::MAX);
 
+/// A disk counts the incarnations of a group up from the host's, by one for each member that it destroys. A number that is
+/// further away is that of another disk.
+const INCARNATIONS_OF_A_DISK: u64 = 1 << 20;
+
 /// One call at a time starts or destroys a group.
 pub(crate) struct Registry {
     host: Identity,
@@ -27,6 +31,8 @@ struct State {
     groups: BTreeMap<GroupId, (Incarnation, Phase)>,
     /// The last incarnation that was destroyed, of each group that does not exist.
     tombstones: BTreeMap<GroupId, Incarnation>,
+    /// How far the highest incarnation that this disk has given is above the host's.
+    counted: u64,
     is_closed: bool,
 }
 
@@ -54,7 +60,8 @@ impl Registry {
         tombstones: impl Iterator<Item = (GroupId, Incarnation)>,
     ) -> Self {
         let groups = groups.map(|(group, it)| (group, (it, Phase::Stored(None)))).collect();
-        let state = State { groups, tombstones: tombstones.collect(), is_closed: false };
+        let mut state = State { groups, tombstones: tombstones.collect(), ..State::default() };
+        state.counted = state.incarnations().filter_map(|it| distance(host, it)).max().unwrap_or(0);
         Self { host, state: Mutex::new(state), closing: watch::Sender::new(()) }
     }
 
@@ -65,6 +72,17 @@ impl Registry {
             incarnation: lock(&self.state).incarnation(group, self.host),
             ..self.host
         }
+    }
+
+    /// Whether this disk has given this incarnation to a member of any group. That a number is higher than the host's does
+    /// not show that: the clock may have been early when this disk was set up.
+    pub(crate) fn is_of_this_disk(&self, incarnation: Incarnation) -> bool {
+        distance(self.host, incarnation).is_some_and(|it| it <= lock(&self.state).counted)
+    }
+
+    /// Whether a member or a tombstone has this incarnation. Release 0.1.3 may have given a shard that of another disk.
+    pub(crate) fn has_had(&self, incarnation: Incarnation) -> bool {
+        lock(&self.state).incarnations().any(|it| it == incarnation)
     }
 
     pub(crate) fn begin_create(
@@ -84,6 +102,7 @@ impl Registry {
             None => {}
         }
         let incarnation = state.incarnation(group, self.host);
+        state.counted = state.counted.max(distance(self.host, incarnation).unwrap_or(0));
         state.groups.insert(group, (incarnation, Phase::Changing));
         Ok(Identity { group, incarnation, ..self.host })
     }
@@ -238,12 +257,21 @@ impl Phase {
 }
 
 impl State {
-    /// That of the host grows by thousands each millisecond. So a host that has lost its disk gives each group a later one
-    /// than it ever had.
+    fn incarnations(&self) -> impl Iterator<Item = Incarnation> {
+        self.groups.values().map(|it| it.0).chain(self.tombstones.values().copied())
+    }
+
+    /// That of the host grows by thousands each millisecond. So a host that has lost its disk gives each group one that it
+    /// never had.
     fn incarnation(&self, group: GroupId, host: Identity) -> Incarnation {
         let after =
             |last: &Incarnation| Incarnation(last.get().saturating_add(1)).max(host.incarnation);
         let new = || self.tombstones.get(&group).map_or(host.incarnation, after);
         self.groups.get(&group).map_or_else(new, |&(incarnation, _)| incarnation)
     }
+}
+
+/// How far an incarnation is above the host's, unless it is of another disk.
+fn distance(host: Identity, incarnation: Incarnation) -> Option<u64> {
+    incarnation.get().checked_sub(host.incarnation.get()).filter(|&it| it < INCARNATIONS_OF_A_DISK)
 }

@@ -414,8 +414,7 @@ fn warn_of_constant_incarnation(config: &Config, recovered: &Recovered) {
             target: TARGET, %incarnation,
             "the log is empty, and the incarnation of the node looks like a constant: if its data were \
              lost, the cluster may lose acknowledged writes. Use the identity that `open_node` of the \
-             log store returns, or `new_identity` for a log in memory. If you do, the clock showed a time \
-             before 2025: keep this log, and set the clock before another one replaces it"
+             log store returns, or `new_identity` for a log in memory"
         );
     }
 }

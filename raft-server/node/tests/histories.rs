@@ -21,11 +21,12 @@ use super::threaded::within;
 
 const ALL: &[u64] = &[1, 2, 3];
 
-/// With a transport that passes introductions on with its refusals, and with one that knows nothing of them.
-fn sites() -> [Site; 2] {
-    [false, true].map(|is_plain| {
+/// With a transport that passes introductions on with its refusals, and with one that knows nothing of them. With right
+/// clocks, and with early ones.
+fn sites() -> [Site; 4] {
+    [(false, false), (true, false), (false, true), (true, true)].map(|(is_plain, is_early)| {
         let mut site = Site::default();
-        site.has_plain_transport = is_plain;
+        (site.has_plain_transport, site.has_early_clocks) = (is_plain, is_early);
         site
     })
 }
@@ -130,6 +131,36 @@ async fn wiped_founder_that_hears_of_its_past_begins_nothing_and_is_admitted_wit
         assert_eq!(site.count(1).await, "2");
         assert_eq!((site.history(1).id, site.nodes[&1].exclusion()), (site.history(2).id, None));
     }
+}
+
+/// An old command names a predecessor, which may even run. It must not replace the healthy member.
+#[tokio::test(start_paused = true)]
+async fn lower_incarnation_is_admitted_only_if_it_runs_and_is_a_successor() {
+    let mut site = Site::default();
+    site.grow().await;
+    sleep(LONG).await;
+    let (first, node) = (site.nodes[&3].identity().incarnation, NodeId(3));
+    site.stop(&[3]).await;
+    let first_disk = site.disks.remove(&3).unwrap();
+    let second = site.start(3, |node| node).await.identity().incarnation;
+    site.nodes[&2].replace_member(node, second, WAIT_MAX).await.unwrap();
+    let is_refused = async |site: &Site, number| {
+        let outcome = site.nodes[&2].replace_member(node, number, WAIT_MAX).await;
+        outcome.is_err_and(|it| it.to_string().contains("check the number"))
+    };
+    assert!(is_refused(&site, first).await);
+    site.stop(&[3]).await;
+    site.disks.insert(3, first_disk);
+    site.start(3, |node| node).await;
+    assert!(is_refused(&site, first).await);
+
+    site.wipe(&[3]).await;
+    site.has_early_clocks = true;
+    let third = site.start(3, |node| node).await.identity().incarnation;
+    assert!(third < first);
+    site.nodes[&2].replace_member(node, third, WAIT_MAX).await.unwrap();
+    site.stop(&[1]).await;
+    site.write(3, "with its vote").await;
 }
 
 /// Both histories are young and implicit.

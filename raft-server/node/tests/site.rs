@@ -35,6 +35,8 @@ pub(crate) struct Site {
     pub(crate) needs_every_voter: bool,
     /// A follower that has missed a compaction gets a snapshot.
     pub(crate) keeps_nothing_for_followers: bool,
+    /// Whether each new disk gets a lower incarnation than all before it.
+    pub(crate) has_early_clocks: bool,
     starts: u64,
 }
 
@@ -60,7 +62,9 @@ impl Site {
 
     pub(crate) fn without_machine(&mut self, id: u64) -> NodeBuilder {
         self.starts += 1;
-        let new = (Incarnation((1 << 30) + self.starts), MemLogStore::new());
+        let time =
+            if self.has_early_clocks { (1 << 30) - self.starts } else { (1 << 30) + self.starts };
+        let new = (Incarnation(time), MemLogStore::new());
         let (incarnation, disk) = self.disks.entry(id).or_insert(new);
         let identity = Identity {
             cluster: ClusterId(1),

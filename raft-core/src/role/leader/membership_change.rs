@@ -92,8 +92,8 @@ impl MembershipChanges {
             return Err(change_in_progress(state));
         }
         check_version(state, request.if_version)?;
-        let target =
-            requested_configuration(state, &request.change).map_err(Refusal::Membership)?;
+        let target = requested_configuration(state, &request.change, request.if_version)
+            .map_err(Refusal::Membership)?;
         check_full_copy(state, replication, &target).map_err(Refusal::Membership)?;
         if let MembershipChange::Promote { node, when } = request.change
             && !replication.is_caught_up(state, node)
@@ -291,7 +291,8 @@ impl Promotion {
         check_version(state, self.if_version)?;
         if replication.is_caught_up(state, node) {
             let change = MembershipChange::Promote { node, when: PromoteWhen::CaughtUp };
-            return requested_configuration(state, &change).map(Some).map_err(Refusal::Membership);
+            let target = requested_configuration(state, &change, self.if_version);
+            return target.map(Some).map_err(Refusal::Membership);
         }
         // The learner may have been unreachable before the request.
         let is_silent = state.now().since(self.began) > state.config().election_timeout_min
@@ -352,9 +353,13 @@ fn check_full_copy(
 fn requested_configuration(
     state: &NodeState,
     change: &MembershipChange,
+    if_version: Option<LogIndex>,
 ) -> Result<Membership, MembershipRefusal> {
     let current = state.membership();
-    let mut target = change.target(current)?;
+    let mut target = match if_version {
+        Some(_) => change.target_of_version(current),
+        None => change.target(current),
+    }?;
     if target == *current {
         let version = state.memberships.version();
         return Err(MembershipRefusal::AlreadyInForce { version });

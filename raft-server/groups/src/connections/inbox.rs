@@ -94,8 +94,10 @@ impl Inbox for HostInbox {
         let is_admitted = {
             let state = slot.state();
             let pinned = state.peer(from).map(|peer| peer.incarnation);
-            // A later incarnation may lead by a configuration that this member lacks.
-            let is_member = pinned.is_some_and(|it| it <= Some(message.from_incarnation));
+            // A successor may lead by a configuration that this member lacks. Its number is lower if its clock was early.
+            let is_member = pinned.is_some_and(|it| {
+                it <= Some(message.from_incarnation) || state.leader == Some(from)
+            });
             is_member || state.accepts_outsiders
         };
         if is_admitted || self.watcher.upgrade().is_some_and(|it| may_lead(&it, slot, from)) {

@@ -222,11 +222,11 @@ impl Watcher {
         self.with(|watch| watch.refuse(group, leader));
     }
 
-    /// The members that run here, and whose leaders expect an earlier incarnation.
+    /// The members that run here, and whose leaders expect another incarnation.
     pub(crate) fn unadmitted(&self) -> Vec<Identity> {
         let successor = |expected: AbsentMember| {
             let own = self.slots.get(expected.group)?.identity;
-            (expected.incarnation? < own.incarnation).then_some(own)
+            (expected.incarnation? != own.incarnation).then_some(own)
         };
         self.absent_members().into_iter().filter_map(successor).collect()
     }

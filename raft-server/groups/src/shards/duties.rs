@@ -182,7 +182,7 @@ fn next_change(
             node,
             info: MemberInfo { incarnation: destination, ..MemberInfo::default() },
         }
-    } else if shard.incarnation(node) < destination {
+    } else if shard.incarnation(node) != destination {
         MembershipChange::Replace { node, incarnation }
     } else if !shard.is_voter(node) {
         MembershipChange::Promote { node, when: PromoteWhen::Now }

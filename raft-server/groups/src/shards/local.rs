@@ -51,10 +51,14 @@ impl Local {
             || matches!(self.parts.registry.absence(group), Absence::NotRunning))
     }
 
-    /// The incarnation of a new member: the pinned one, unless that belongs to an earlier disk or to a destroyed member.
-    pub(super) fn incarnation_in(&self, shard: &Shard) -> Incarnation {
-        let unused = self.parts.registry.identity_of(shard.group).incarnation;
-        shard.incarnation(self.node()).map_or(unused, |pinned| pinned.max(unused))
+    /// The incarnation of a new member: the pinned one, unless that belongs to another disk or to a destroyed member.
+    /// `parent` is the incarnation of the member that splits it off.
+    pub(super) fn incarnation_in(&self, shard: &Shard, parent: Option<Incarnation>) -> Incarnation {
+        let registry = &self.parts.registry;
+        let unused = registry.identity_of(shard.group).incarnation;
+        let is_own = |&it: &Incarnation| Some(it) == parent || registry.is_of_this_disk(it);
+        let own = shard.incarnation(self.node()).filter(is_own);
+        own.map_or(unused, |pinned| pinned.max(unused))
     }
 
     pub(super) fn send(&self, to: NodeId, note: &ShardNote) {

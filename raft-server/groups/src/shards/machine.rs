@@ -137,7 +137,7 @@ impl Machine {
                 )));
             }
         }
-        let incarnation = self.local.incarnation_in(&shard);
+        let incarnation = self.local.incarnation_in(&shard, Some(parent.incarnation));
         let child = Record::new(shard, membership, Stage::Holding, incarnation);
         let transition = Transition::Split { child: (group, child.stored(id.index)), keys: &keys };
         self.store(id.index, parent, transition, Some(child)).map(|()| DONE)

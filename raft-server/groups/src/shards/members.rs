@@ -26,7 +26,11 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
     for group in engine.list()? {
         let Some(stored) = engine.stored(group)? else { continue };
         let (record, _) = decode::<Record>(&stored.record)?;
-        if record.incarnation < local.parts.identity.incarnation || record.shard.group != group {
+        let (registry, incarnation) = (&local.parts.registry, record.incarnation);
+        let is_own = registry.is_of_this_disk(incarnation)
+            || registry.identity_of(group).incarnation == incarnation
+            || registry.has_had(incarnation);
+        if !is_own || record.shard.group != group {
             return Err(StorageFailure::of(format!(
                 "the engine has shard {group} of another log: if this host has lost its log, move the engine's data away too"
             )));

@@ -91,7 +91,7 @@ impl ShardPort for Local {
                 let shard = &member.record.shard;
                 let is_news = shard.since.index == since
                     && shard.moving().is_some_and(|it| it.to == from)
-                    && member.destination < Some(incarnation);
+                    && member.destination != Some(incarnation);
                 if is_news {
                     member.destination = Some(incarnation);
                 }
@@ -110,7 +110,7 @@ fn on_fact(local: &Local, fact: &Fact) -> Option<ShardNote> {
         // A parent that still has the key may be about to create this member, with its data.
         let is_claimed = table.claimant(&KeyRange::single(&shard.keys.start)).is_some();
         if (shard.has(node) || is_destination) && !is_claimed {
-            let incarnation = local.incarnation_in(shard);
+            let incarnation = local.incarnation_in(shard, None);
             table.put(Record::new(shard.clone(), Membership::default(), Stage::Empty, incarnation));
         }
         return None;

@@ -1,5 +1,7 @@
 //! Splits, merges and moves. The testkit has their random runs.
 
+mod lost_disks;
+mod site;
 mod world;
 
 use raft_core::{Body, GroupId, MemberInfo, MembershipChange, NodeId, Payload};

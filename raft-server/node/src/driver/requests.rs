@@ -1,14 +1,18 @@
 //! Passes the requests of callers to the core.
 
-use raft_core::{Budget, Input, MembershipRefusal, ReadConsistency, Refusal, RequestId};
+use raft_core::{
+    Budget, Input, MembershipChange, MembershipRefusal, ReadConsistency, Refusal, RequestId,
+    RoleKind,
+};
 
 use super::cycle::Driver;
 use super::forwarded_commands::ForwardedCommands;
 use super::handover::Next;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
+use super::surroundings::surroundings;
 use crate::error::{ProposeError, ReadError, StreamError};
-use crate::mailbox::{Arrivals, EntriesRequest, QueuedRead, busy};
+use crate::mailbox::{Arrivals, EntriesRequest, QueuedMembershipChange, QueuedRead, busy};
 use crate::threads::log_reader::ReadTask;
 
 impl Driver {
@@ -58,15 +62,31 @@ impl Driver {
                 self.step(input);
             }
         }
-        for change in arrivals.membership_changes.drain(..) {
-            if change.change.names_witness() && self.refuses_witnesses() {
-                let _ = change
-                    .outcome
-                    .send(Err(Refusal::Membership(MembershipRefusal::WitnessUnsupported).into()));
-            } else if let Some(input) = self.requests.admit_membership_change(change) {
+        for mut queued in arrivals.membership_changes.drain(..) {
+            if let Err(refusal) = self.screen_change(&mut queued) {
+                let _ = queued.outcome.send(Err(Refusal::Membership(refusal).into()));
+            } else if let Some(input) = self.requests.admit_membership_change(queued) {
                 self.step(input);
             }
         }
+    }
+
+    /// Checks what the core does not know.
+    fn screen_change(
+        &mut self,
+        queued: &mut QueuedMembershipChange,
+    ) -> Result<(), MembershipRefusal> {
+        if queued.change.names_witness() && self.refuses_witnesses() {
+            return Err(MembershipRefusal::WitnessUnsupported);
+        }
+        if let MembershipChange::Replace { node, incarnation } = queued.change
+            && self.core.role() == RoleKind::Leader
+        {
+            let around = surroundings!(self);
+            queued.if_version =
+                self.life.version_to_admit((node, incarnation), queued.if_version, around)?;
+        }
+        Ok(())
     }
 
     /// Continues a transfer whose request to campaign waits.

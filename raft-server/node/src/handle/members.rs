@@ -14,6 +14,9 @@ use super::retries::Attempts;
 use crate::error::ChangeMembershipError;
 use crate::mailbox::{LeaderRequest, LeaderResponse, QueuedMembershipChange};
 
+/// The time that a successor with a lower incarnation has to introduce itself to the leader.
+const INTRODUCTION_TIME_MAX: Duration = Duration::from_secs(3);
+
 /// The change that a membership needs, none if it is as wanted, or why it cannot become so.
 type Step = Result<Option<MembershipChange>, MembershipRefusal>;
 
@@ -79,7 +82,8 @@ impl NodeHandle {
     }
 
     /// Admits a member that has lost its data under the incarnation of its new [`identity`](Self::identity), waits until it
-    /// has caught up, and makes it a voter. Call it at another member.
+    /// has caught up, and makes it a voter. Call it at another member. A number below its predecessor's, as from a clock that
+    /// was early, is admitted only while that node runs.
     ///
     /// # Errors
     /// [`ChangeMembershipError::QuorumAtRisk`] if no quorum of the other voters responds, a refusal of the incarnation, and
@@ -150,6 +154,9 @@ impl NodeHandle {
                     | MembershipRefusal::Lagging { .. }
                     | MembershipRefusal::LastFullCopy(_),
                 ) => true,
+                Some(MembershipRefusal::IncarnationNotLater { .. }) => {
+                    time_max.saturating_sub(attempts.left()) < INTRODUCTION_TIME_MAX
+                }
                 Some(_) | None => matches!(outcome, Err(ChangeMembershipError::Unknown { .. })),
             };
             if !passes || !attempts.pause().await {

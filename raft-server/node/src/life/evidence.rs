@@ -49,7 +49,8 @@ impl Evidence {
         for (peer, standing) in gate.introduced() {
             let (node, incarnation) = (peer.sender.node, peer.sender.incarnation);
             let is_wiped = |witness: &Option<Incarnation>| {
-                witness.map_or(peer.sender.is_unused, |it| it < incarnation)
+                let is_unused = peer.sender.is_unused;
+                witness.map_or(is_unused, |it| it < incarnation || it != incarnation && is_unused)
             };
             if self.witnesses.get(&node).is_some_and(is_wiped)
                 && peer.sender.cluster == this.cluster
@@ -118,10 +119,14 @@ fn knows_as_member(peer: &Introduction, own: &Own) -> bool {
         && peer.sender.is_bound
         && !founders.contains(peer.sender.node)
         && founders.is_quorum(|voter| voter == this.node);
+    // The numbers come from clocks. So their order decides only if each of the two knows another incarnation of the other.
+    let is_mutual =
+        founders.incarnation(peer.sender.node).is_some_and(|it| it != peer.sender.incarnation);
+    let is_earlier = |it| it < this.incarnation || it != this.incarnation && !is_mutual;
     peer.receiver.member.is_some_and(|member| {
         let has_address =
             member.address.is_some() && member.address == address_in(founders, this.node);
-        (is_added || member.incarnation.is_some_and(|it| it < this.incarnation))
+        (is_added || member.incarnation.is_some_and(is_earlier))
             && (peer.sender.cluster == this.cluster || has_address)
     })
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use raft_core::{Body, Incarnation, LogId, Message, NodeId, RoleKind, Term};
+use raft_core::{
+    Body, Incarnation, LogId, LogIndex, MembershipRefusal, Message, NodeId, RoleKind, Term,
+};
 
 use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
 use super::introduction::{self, Introduction, Kind, Occasion};
@@ -103,7 +105,29 @@ impl Life {
 
     /// Whether a member is known to run on a new disk, and is not replaced yet.
     pub(crate) fn knows_as_wiped(&self, member: NodeId) -> bool {
-        self.gate.has_lost_data(member, self.own.description.cluster, &self.own.in_force.1)
+        self.successors(member).next().is_some()
+    }
+
+    /// The version that a request of this leader names, if it may admit an incarnation below the pinned one: only that of a
+    /// successor, because an old command would replace a healthy member. Without introductions the core decides alone.
+    pub(crate) fn version_to_admit(
+        &mut self,
+        (node, incarnation): (NodeId, Incarnation),
+        if_version: Option<LogIndex>,
+        around: Surroundings<'_>,
+    ) -> Result<Option<LogIndex>, MembershipRefusal> {
+        let (version, members) = &self.own.in_force;
+        let higher = members.incarnation(node).filter(|&it| self.has_history && it > incarnation);
+        let Some(admitted) = higher else { return Ok(if_version) };
+        if self.successors(node).any(|it| it == incarnation) {
+            return Ok(if_version.or(Some(*version)));
+        }
+        self.ask_each([node], around.core.config().heartbeat_interval, around);
+        Err(MembershipRefusal::IncarnationNotLater { node, admitted })
+    }
+
+    fn successors(&self, member: NodeId) -> impl Iterator<Item = Incarnation> {
+        self.gate.successors(member, self.own.description.cluster, &self.own.in_force.1)
     }
 
     /// Whether the host messages of a peer are dropped.

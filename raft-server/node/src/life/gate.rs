@@ -107,16 +107,19 @@ impl Gate {
         self.introduced().any(|(peer, _)| peer.sender.node == node)
     }
 
-    /// Whether this member has introduced itself with a later incarnation than the one that the membership pins.
-    pub(super) fn has_lost_data(
+    /// The incarnations with which this member has introduced itself after the one that the membership pins. A predecessor
+    /// is pinned in its own log. So a lower number that is not pinned there is that of a successor whose clock was early.
+    pub(super) fn successors(
         &self,
         node: NodeId,
         cluster: ClusterId,
         members: &Membership,
-    ) -> bool {
-        self.introduced().any(|(Introduction { sender, .. }, _)| {
-            (sender.cluster, sender.node) == (cluster, node)
-                && members.incarnation(node).is_some_and(|pinned| pinned < sender.incarnation)
+    ) -> impl Iterator<Item = Incarnation> {
+        let pinned = members.incarnation(node);
+        self.introduced().filter_map(move |(Introduction { sender, .. }, _)| {
+            let (pinned, own) = (pinned?, sender.incarnation);
+            let succeeds = pinned < own || pinned != own && !sender.is_pinned;
+            ((sender.cluster, sender.node) == (cluster, node) && succeeds).then_some(own)
         })
     }
 

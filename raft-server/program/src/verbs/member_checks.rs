@@ -37,7 +37,7 @@ pub(super) async fn objection(
         overview.filter(|overview| overview.node == member.node.get())
     };
     let member = members.iter().find(|member| member.node == *node);
-    // The leader refuses an earlier incarnation.
+    // The leader checks a lower incarnation itself.
     if let MemberChange::Replace { incarnation, .. } = change
         && member.is_some_and(|member| member.incarnation < Some(*incarnation))
         && let Some(overview) = overview_of(member).await

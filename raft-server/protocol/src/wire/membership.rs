@@ -33,7 +33,7 @@ pub enum MemberChange {
         /// The member.
         node: NodeId,
     },
-    /// Admits a later incarnation of a member that has lost its data, as a learner.
+    /// Admits the new incarnation of a member that has lost its data, as a learner.
     Replace {
         /// The member.
         node: NodeId,

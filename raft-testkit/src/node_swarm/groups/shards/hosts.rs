@@ -31,6 +31,9 @@ use crate::simulation::is_simulated;
 /// The shard that begins with all keys.
 const FIRST: GroupId = GroupId(1);
 pub(super) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+/// The incarnation of each host's first disk, and how far that of the next disk is from it.
+const FIRST_DISK: u64 = 1_000_001;
+const DISK_DISTANCE: u64 = 1_000;
 
 /// Everything of one run.
 pub(super) struct Hosts {
@@ -176,7 +179,11 @@ impl Hosts {
 
     fn builder(&self, node: NodeId) -> GroupHostBuilder {
         let (world, machine, place) = (&self.world, self.machines.get(node), self.place(node));
-        let incarnation = Incarnation(1 + 1_000 * place.lost_disks);
+        // In every other run the clock is early when a disk is replaced.
+        let distance = DISK_DISTANCE * place.lost_disks;
+        let is_early = self.setup.seed / 4 % 2 == 1;
+        let incarnation =
+            Incarnation(if is_early { FIRST_DISK - distance } else { FIRST_DISK + distance });
         let (mut settings, mut limits) = (self.setup.settings(world), self.setup.limits(world));
         settings.follower_proposals = FollowerProposals::Forward;
         settings.follower_reads = FollowerReads::ReadIndex;

@@ -160,7 +160,7 @@ pub(super) async fn maintain(hosts: Arc<Hosts>, node: NodeId) {
                 let Some(incarnation) = theirs.map(|it| it.identity().incarnation) else {
                     continue;
                 };
-                if members.incarnation(member).is_some_and(|pinned| pinned < incarnation) {
+                if members.incarnation(member).is_some_and(|pinned| pinned != incarnation) {
                     drop(
                         timeout(TIME_MAX, handle.replace_member(member, incarnation, TIME_MAX))
                             .await,

@@ -1,0 +1,201 @@
+//! Hosts with shards of words, in virtual time. A test stops them, and replaces their disks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_core::ports::PeerAddress;
+use raft_core::{GroupId, Identity, Incarnation, NodeId};
+use raft_server_groups::GroupHost;
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
+use raft_server_node::typed::encode;
+use raft_server_node::{Consistency, NodeHandle, NodeTask, NodeThread, SimulatedHost};
+use raft_storage::{MemLogStore, MemSnapshotStores};
+use raft_transport_mem::Hub;
+use tokio::time::{Instant, sleep};
+
+use super::world::Words;
+use crate::cluster::{CLUSTER, PATIENCE, until, voters};
+
+/// Many election timeouts.
+pub(super) const LONG: Duration = Duration::from_secs(20);
+/// The incarnations of two disks are so far apart.
+const DISK_DISTANCE: u64 = 1 << 32;
+
+pub(super) struct Site {
+    pub(super) hub: Hub,
+    pub(super) disks: BTreeMap<u64, Disk>,
+    hosts: BTreeMap<u64, GroupHost>,
+    starts: u64,
+}
+
+pub(super) struct Disk {
+    incarnation: Incarnation,
+    log: MemLogStore,
+    pub(super) snapshots: MemSnapshotStores,
+}
+
+/// The clock of a machine when its disk is set up.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Clock {
+    Early,
+    Right,
+}
+
+struct Virtual(Instant);
+
+impl Site {
+    pub(super) async fn new(count: u64) -> Self {
+        let disk = |node| (node, Disk::empty(Incarnation(100 * DISK_DISTANCE + node)));
+        let disks = (1..=count).map(disk).collect();
+        let mut site = Self { hub: Hub::new(), disks, hosts: BTreeMap::new(), starts: 0 };
+        for node in 1..=count {
+            site.start(&[node]).await;
+        }
+        site
+    }
+
+    pub(super) async fn start(&mut self, nodes: &[u64]) {
+        for &node in nodes {
+            self.try_start(node).await.unwrap();
+        }
+    }
+
+    pub(super) async fn try_start(&mut self, node: u64) -> Result<(), ShardError> {
+        self.starts += 1;
+        let (Disk { incarnation, log, snapshots }, hub) = (&self.disks[&node], self.hub.clone());
+        let (incarnation, began) = (*incarnation, Instant::now());
+        let identity =
+            Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(node), incarnation };
+        let builder = GroupHost::builder(identity)
+            .simulated(self.starts, move |_| Virtual(began))
+            .spread_leaders(false)
+            .peers(self.disks.keys().map(|&peer| PeerAddress::new(NodeId(peer), "")).collect())
+            .store(log.restarted())
+            .snapshots(snapshots.restarted())
+            .connect(move |inbox| Ok(hub.join(NodeId(node), inbox)));
+        let host = builder.start().await.unwrap();
+        let shards = Shards::open(&host, MemoryEngine::<Words>::new(&host)).await?;
+        assert!(shards.recover().await.failed.is_empty());
+        self.hosts.insert(node, host);
+        Ok(())
+    }
+
+    pub(super) async fn stop(&mut self, nodes: &[u64]) {
+        for node in nodes {
+            self.hosts.remove(node).unwrap().shutdown().await;
+        }
+    }
+
+    /// Gives a host that is stopped an empty disk, and returns its former disk.
+    pub(super) fn replace_disk(&mut self, node: u64, clock: Clock) -> Disk {
+        let former = self.disks[&node].incarnation.get();
+        let incarnation = match clock {
+            Clock::Early => former - DISK_DISTANCE,
+            Clock::Right => former + DISK_DISTANCE,
+        };
+        self.disks.insert(node, Disk::empty(Incarnation(incarnation))).unwrap()
+    }
+
+    /// Stops these hosts, and starts them with empty disks.
+    pub(super) async fn wipe(&mut self, nodes: &[u64], clock: Clock) {
+        self.stop(nodes).await;
+        for &node in nodes {
+            self.replace_disk(node, clock);
+        }
+        self.start(nodes).await;
+    }
+
+    pub(super) fn host(&self, node: u64) -> &GroupHost {
+        &self.hosts[&node]
+    }
+
+    pub(super) fn at(&self, node: u64) -> Shards {
+        Shards::of(self.host(node)).unwrap()
+    }
+
+    pub(super) async fn member(&self, node: u64, group: GroupId) -> NodeHandle {
+        until("the member runs", || self.host(node).group(group).is_some()).await;
+        self.host(node).group(group).unwrap()
+    }
+
+    /// Creates a shard, and waits until each founder has its first key as a word.
+    pub(super) async fn found(&self, group: GroupId, keys: KeyRange, nodes: &[u64]) {
+        for &node in nodes {
+            let founders = voters(nodes.iter().copied());
+            self.at(node).create(group, keys.clone(), founders).await.unwrap();
+        }
+        for &node in nodes {
+            self.put(node, &keys.start).await;
+        }
+        sleep(LONG).await;
+    }
+
+    pub(super) async fn split(&self, node: u64, group: GroupId, at: &[u8], child: GroupId) {
+        self.at(node).split(group, at, Some(child), PATIENCE).await.unwrap();
+        self.put(node, at).await;
+    }
+
+    pub(super) async fn shift(&self, node: u64, group: GroupId, from: u64, to: u64) {
+        self.member(node, group).await;
+        self.at(node).move_member(group, NodeId(from), NodeId(to), PATIENCE).await.unwrap();
+        sleep(LONG).await;
+    }
+
+    pub(super) async fn put(&self, node: u64, word: &[u8]) {
+        let (shards, command) = (self.at(node), encode(&word).unwrap());
+        let put = async |group| shards.propose(group, KeyRange::single(word), &command, LONG).await;
+        self.retry(node, word, put).await.unwrap();
+    }
+
+    /// Whether a linearizable read finds the word; `None` if none succeeds for a long time.
+    pub(super) async fn has(&self, node: u64, word: &[u8]) -> Option<bool> {
+        let (shards, query) = (self.at(node), encode(&word).unwrap());
+        let read = async |group| {
+            let keys = KeyRange::single(word);
+            shards.read(group, keys, &query, Consistency::Linearizable, LONG).await
+        };
+        Some(self.retry(node, word, read).await? == encode(&true).unwrap())
+    }
+
+    async fn retry<T>(
+        &self,
+        node: u64,
+        key: &[u8],
+        request: impl AsyncFn(GroupId) -> Result<T, ShardError>,
+    ) -> Option<T> {
+        let began = Instant::now();
+        while began.elapsed() < PATIENCE {
+            if let Some(shard) = self.at(node).find(key)
+                && let Ok(output) = request(shard.group).await
+            {
+                return Some(output);
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        None
+    }
+}
+
+impl Disk {
+    fn empty(incarnation: Incarnation) -> Self {
+        Self { incarnation, log: MemLogStore::new(), snapshots: MemSnapshotStores::new() }
+    }
+}
+
+impl SimulatedHost for Virtual {
+    fn now(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn time_until(&self, reading: Duration) -> Duration {
+        reading.saturating_sub(self.now())
+    }
+
+    fn work_time(&self, _: NodeThread) -> Duration {
+        Duration::from_millis(1)
+    }
+
+    fn spawn(&self, task: NodeTask) {
+        tokio::spawn(task);
+    }
+}
