@@ -171,6 +171,7 @@ impl Parts {
         findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
         let unknown = self.unknown.to_join(status.is_draining);
         findings.extend((unknown > 0).then_some(Finding::UnknownGroups(unknown)));
+        findings.extend(self.unknown.shard_port().map(|it| it.findings()).unwrap_or_default());
         let unadmitted = self.watcher.unadmitted();
         findings.extend(
             unadmitted

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use raft_core::{GroupId, NodeId};
 use raft_server_node::hosted::SnapshotGate;
 
+use crate::observation::Finding;
+
 /// The shards of a host. No call blocks.
 pub(crate) trait ShardPort: Any + Send + Sync {
     /// Whether this group is a shard.
@@ -26,8 +28,10 @@ pub(crate) trait ShardPort: Any + Send + Sync {
 
     fn gate(self: Arc<Self>, group: GroupId) -> Arc<dyn SnapshotGate>;
 
+    fn findings(&self) -> Vec<Finding>;
+
     /// A peer has sent a message for a group that does not run here.
-    fn on_unknown_group(&self, group: GroupId, from: NodeId);
+    fn on_unknown_group(&self, group: GroupId, from: NodeId, is_from_leader: bool);
 
     /// A peer runs this group, and not as a shard.
     fn on_ordinary_group(&self, group: GroupId);

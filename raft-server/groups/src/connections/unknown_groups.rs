@@ -84,7 +84,7 @@ impl UnknownGroups {
 
     pub(crate) fn on_election_timeout(&self, absent: Vec<AbsentMember>) {
         if let Some(shards) = self.shard_port() {
-            absent.iter().for_each(|member| shards.on_unknown_group(member.group, member.leader));
+            absent.iter().for_each(|it| shards.on_unknown_group(it.group, it.leader, true));
         }
 
         let reported = std::mem::take(&mut *lock(&self.reported));
@@ -126,19 +126,22 @@ impl UnknownGroups {
 
     pub(super) fn on_message(&self, message: &Message) {
         let Message { group, from, to_incarnation, .. } = *message;
-        self.shard_port().inspect(|it| it.on_unknown_group(group, from));
-        let Some(was_destroyed) = self.was_destroyed(group, to_incarnation) else { return };
-        let is_from_leader = match Occasion::of(message) {
-            Some(Occasion::Other) => return,
-            Some(occasion) => occasion != Occasion::Campaign,
+        let occasion = Occasion::of(message);
+        let is_from_leader = match occasion {
+            Some(occasion) => matches!(occasion, Occasion::Leading | Occasion::LeadingWitness),
             None => matches!(message.body(), Body::AppendEntries(_) | Body::InstallSnapshot(_)),
         };
+        self.shard_port().inspect(|it| it.on_unknown_group(group, from, is_from_leader));
+        let Some(was_destroyed) = self.was_destroyed(group, to_incarnation) else { return };
+        if occasion == Some(Occasion::Other) {
+            return;
+        }
         let is_new = {
             let mut reported = lock(&self.reported);
             reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader), from).is_none()
         };
         if is_new {
-            let is_witness = Occasion::of(message) == Some(Occasion::LeadingWitness);
+            let is_witness = occasion == Some(Occasion::LeadingWitness);
             self.report(UnknownGroup { group, from, is_from_leader, was_destroyed, is_witness });
         }
     }

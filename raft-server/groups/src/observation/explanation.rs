@@ -77,6 +77,17 @@ pub enum Finding {
     Draining(usize),
     /// So many members have lost their data, and wait for `replace_member`. With the group and the incarnation of the first.
     NotAdmitted(usize, GroupId, Incarnation),
+    /// Another host has a shard that may be of an earlier cluster, or that was given up and created again. This host
+    /// neither joins it nor deletes anything for it.
+    UnrelatedShard {
+        /// The group of that shard.
+        shard: GroupId,
+        /// The other host.
+        host: NodeId,
+        /// The shard of this host that has the same id, or some of the same keys. `None` if there is none, and the other
+        /// shard names this host but has no leader.
+        own: Option<GroupId>,
+    },
 }
 
 impl Finding {
@@ -144,6 +155,7 @@ impl fmt::Display for Finding {
                 f,
                 "{count} groups expect a member whose data this host has lost: replace each, such as that of group {group} with incarnation {incarnation}"
             ),
+            Self::UnrelatedShard { shard, host, own } => write_unrelated(f, *shard, *host, *own),
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",
@@ -158,6 +170,26 @@ impl fmt::Display for HostExplanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "host {}: {}", self.node, self.status)?;
         self.findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
+    }
+}
+
+fn write_unrelated(
+    f: &mut fmt::Formatter<'_>,
+    shard: GroupId,
+    host: NodeId,
+    own: Option<GroupId>,
+) -> fmt::Result {
+    write!(f, "shard {shard} of host {host} ")?;
+    match own {
+        Some(own) => write!(
+            f,
+            "has the id or keys of shard {own} here, and nothing proves that one has replaced the other: both are kept; \
+             stop a host of an earlier cluster, or destroy the member that is outdated"
+        ),
+        None => f.write_str(
+            "names an earlier member on this host and has no leader, so it is not joined: restore its quorum, or stop \
+             that host if it is of an earlier cluster",
+        ),
     }
 }
 

@@ -32,9 +32,8 @@ pub(super) async fn attend(local: &Arc<Local>, group: GroupId) -> bool {
     }
     let shard = local.table().shard(group).cloned();
     let Some((shard, handle)) = shard.zip(local.parts.registry.handle(group)) else { return false };
-    if let Some(fact) = shard.partner().and_then(|partner| local.fact(partner)) {
-        local.table().learn(&fact);
-    }
+    let pair = shard.partner().into_iter().flat_map(|partner| [group, partner]);
+    pair.filter_map(|it| local.fact(it)).for_each(|fact| local.table().learn(&fact));
     let leads = handle.leadership().leader == Some(local.node());
     let (report, step) = (report(local, &shard), leader_step(local, &shard));
     let is_busy = shard.change.is_some() || step.is_some();
@@ -65,8 +64,10 @@ pub(super) fn send_notes(local: &Local, group: GroupId, leads: bool) {
     }
     member.sent_at = Some(Instant::now());
     member.next_host = (member.next_host + OTHER_HOSTS) % listed.len().max(1);
+    let rivals = if leads { Vec::new() } else { std::mem::take(&mut member.rivals) };
     let shard = &member.record.shard;
-    let others = listed.iter().copied().cycle().skip(member.next_host).take(OTHER_HOSTS);
+    let others =
+        listed.iter().copied().cycle().skip(member.next_host).take(OTHER_HOSTS).chain(rivals);
     let hosts =
         BTreeSet::from_iter(shard.members().chain(shard.moving().map(|it| it.to)).chain(others));
     let question = if leads {
@@ -74,8 +75,12 @@ pub(super) fn send_notes(local: &Local, group: GroupId, leads: bool) {
     } else {
         Some(ShardNote::Ask(group, Some(shard.keys.start.clone())))
     };
+    let history = shard.history.filter(|_| !leads);
+    let of_merge = history.map(|it| ShardNote::AskIfMerged(it, shard.keys.start.clone()));
     drop(table);
-    for note in question.into_iter().chain(fact.map(|it| ShardNote::Tell(Box::new(it)))) {
+    for note in
+        of_merge.into_iter().chain(question).chain(fact.map(|it| ShardNote::Tell(Box::new(it))))
+    {
         hosts.iter().for_each(|&host| local.send(host, &note));
     }
 }

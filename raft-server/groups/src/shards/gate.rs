@@ -7,7 +7,7 @@ use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, LogId, LogIndex, Node};
 use raft_server_node::hosted::{Admission, SnapshotGate};
 
-use super::format::{Fact, Header, read_part};
+use super::format::{Fact, Header, Record, read_header};
 use super::local::Local;
 use super::shard::{Change, Shard};
 use super::table::Table;
@@ -28,7 +28,7 @@ impl Gate {
         beginning: &[u8],
         version_max: u32,
     ) -> Result<(), StorageFailure> {
-        let Header { state_version, shard } = read_part(&mut Bytes::copy_from_slice(beginning))?;
+        let Header { state_version, shard } = read_header(&mut Bytes::copy_from_slice(beginning))?;
         if state_version > version_max {
             return Err(StorageFailure::of(format!(
                 "its data has version {state_version}, and this host reads up to {version_max}: upgrade it"
@@ -54,8 +54,11 @@ impl Gate {
         shard: &Shard,
     ) -> Result<Option<GroupId>, StorageFailure> {
         let own = table.members.get(&self.group).map(|member| &member.record);
-        let own =
-            own.filter(|own| shard.group == self.group && shard.keys.start == own.shard.keys.start);
+        // The node of an empty member has no identity yet, and would follow any leader.
+        let own = own.filter(|Record { shard: own, .. }| {
+            let is_other_history = own.history.zip(shard.history).is_some_and(|it| it.0 != it.1);
+            shard.group == self.group && shard.keys.start == own.keys.start && !is_other_history
+        });
         let own = own.ok_or_else(|| StorageFailure::of("it is a snapshot of another shard"))?;
         // The log after it might have a merge whose source this host never had.
         let is_seated = shard.incarnation(self.local.node()) == Some(own.incarnation);

@@ -146,9 +146,10 @@ impl Shards {
     }
 
     /// Asks the listed hosts once about a shard, and joins it if it names this host. Otherwise that happens with the
-    /// shard's next message to this host.
+    /// next message of the shard's leader to this host.
     pub fn discover(&self, group: GroupId) {
         for host in self.local.parts.watcher.wires.listed_peers() {
+            self.local.table().strangers.invite((group, host));
             self.local.send(host, &ShardNote::Ask(group, None));
         }
     }

@@ -7,7 +7,7 @@ use raft_core::{GroupId, Incarnation, NodeId};
 use raft_server_node::NodeThread;
 
 use super::engine::ShardEngine;
-use super::format::{Fact, Record, ShardNote, encode};
+use super::format::{Fact, Record, ShardNote};
 use super::shard::Shard;
 use super::table::Table;
 use crate::connections::Note;
@@ -40,8 +40,10 @@ impl Local {
         // The description is read second, so that it is no older than the index.
         let handle = self.parts.registry.handle(group);
         let applied = handle.map(|it| it.applied_index()).unwrap_or_default();
-        let shard = self.table().shard(group).filter(|it| it.history.is_some())?.clone();
-        Some(Fact { applied: applied.max(shard.version), shard })
+        let table = self.table();
+        table.shard(group)?.history?;
+        let fact = table.members.get(&group)?.record.fact();
+        Some(Fact { applied: applied.max(fact.applied), ..fact })
     }
 
     /// Whether a new member may have this id.
@@ -64,7 +66,7 @@ impl Local {
     pub(super) fn send(&self, to: NodeId, note: &ShardNote) {
         if to != self.node() {
             // Notes are repeated for as long as they matter.
-            let _ = self.parts.watcher.wires.send_note(to, &Note::Shards(encode(note)));
+            let _ = self.parts.watcher.wires.send_note(to, &Note::Shards(note.encode()));
         }
     }
 

@@ -14,10 +14,12 @@ use raft_server_node::hosted::child_membership;
 
 use super::engine::{ShardMachine, Transition};
 use super::format::{
-    Captured, DONE, FROZEN, Header, MAGIC, REFUSED, Record, Request, Stage, decode, read_part,
+    Captured, DONE, FROZEN, Header, MAGIC, REFUSED, Record, Request, Stage, decode, read_header,
+    read_members,
 };
 use super::gate::Gate;
 use super::keys::KeyRange;
+use super::lineage::{Lineage, MergedShard};
 use super::local::Local;
 use super::shard::Shard;
 use super::steps::{Operation, Step, after_membership, after_step};
@@ -100,14 +102,20 @@ impl Machine {
 
     fn step(&mut self, id: LogId, step: &Step) -> Result<u8, StorageFailure> {
         let Some(shard) = after_step(&self.record.shard, step, id) else { return Ok(REFUSED) };
-        let next = Record { shard, ..self.record.clone() };
+        let mut next = Record { shard, ..self.record.clone() };
         if let Step::Begin(_, Operation::Split { at, child }) = step {
             return self.split(id, next, at, *child);
+        }
+        if let Step::Begin(_, Operation::Merge { source }) = step {
+            next.lineage.source = source.history;
         }
         if next.shard.keys == self.record.shard.keys {
             self.store(id.index, next, Transition::None, None)?;
         } else {
             let merged = self.take_source()?;
+            let (epoch, start) = (next.shard.epoch, merged.shard.keys.start.clone());
+            let proof = merged.shard.history.map(|history| MergedShard { epoch, history, start });
+            next.lineage = Lineage::of(&next.shard.keys, [&next.lineage, &merged.lineage], proof);
             let source = (merged.shard.group, merged.stored(LogIndex::ZERO));
             self.store(id.index, next, Transition::Merge { source }, Some(merged))?;
         }
@@ -117,7 +125,7 @@ impl Machine {
     fn split(
         &mut self,
         id: LogId,
-        parent: Record,
+        mut parent: Record,
         at: &[u8],
         group: GroupId,
     ) -> Result<u8, StorageFailure> {
@@ -138,7 +146,10 @@ impl Machine {
             }
         }
         let incarnation = self.local.incarnation_in(&shard, Some(parent.incarnation));
-        let child = Record::new(shard, membership, Stage::Holding, incarnation);
+        let mut child = Record::new(shard, membership, Stage::Holding, incarnation);
+        for side in [&mut parent, &mut child] {
+            side.lineage = Lineage::of(&side.shard.keys, [&self.record.lineage], None);
+        }
         let transition = Transition::Split { child: (group, child.stored(id.index)), keys: &keys };
         self.store(id.index, parent, transition, Some(child)).map(|()| DONE)
     }
@@ -193,7 +204,7 @@ impl StateMachine for Machine {
         membership: &Membership,
     ) -> Result<(), StorageFailure> {
         let shard = after_membership(&self.record.shard, membership, id);
-        let next = Record { shard, membership: membership.clone(), ..self.record };
+        let next = Record { shard, membership: membership.clone(), ..self.record.clone() };
         self.store(id.index, next, Transition::None, None)
     }
 
@@ -231,7 +242,7 @@ impl StateMachine for Machine {
         let captured = self.call(|it, shard| (it.state_version(), it.capture(&shard.keys)));
         let (state_version, data) = captured.ok_or_else(merged)?;
         let header = Header { state_version, shard: self.record.shard.clone() };
-        Ok(Box::new(Captured::new(&header, &self.record.membership, data?)))
+        Ok(Box::new(Captured::new(&header, &self.record, data?)))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -244,8 +255,8 @@ impl StateMachine for Machine {
         applied: LogId,
         data: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        let Header { state_version: version, shard } = read_part(data)?;
-        let membership = read_part(data)?;
+        let Header { state_version: version, shard } = read_header(data)?;
+        let (membership, of_sender) = read_members(data)?;
         let replaced = {
             // Entries that were applied after the snapshot was admitted may have changed the table.
             let mut table = self.local.table();
@@ -259,7 +270,11 @@ impl StateMachine for Machine {
             cleared.extend_to(keys);
         }
         let source = merged.as_ref().map(|it| (it.shard.group, it.stored(LogIndex::ZERO)));
-        let next = Record { shard, membership, stage: Stage::Holding, ..self.record };
+        let known = [&of_sender, &self.record.lineage].into_iter();
+        let mut lineage =
+            Lineage::of(&shard.keys, known.chain(merged.iter().map(|it| &it.lineage)), None);
+        lineage.source = of_sender.source;
+        let next = Record { shard, membership, lineage, stage: Stage::Holding, ..self.record };
         self.store(
             applied.index,
             next,
@@ -276,7 +291,7 @@ pub(super) fn stored_index(
 ) -> Result<Option<LogIndex>, StorageFailure> {
     let group = record.shard.group;
     let Some(stored) = local.engine()?.stored(group)? else { return Ok(None) };
-    if decode::<Record>(&stored.record)?.0 != *record {
+    if Record::decode(&stored.record)? != *record {
         return Err(StorageFailure::of(format!(
             "a failed write has changed the record of shard {group}: restart this host"
         )));

@@ -7,17 +7,21 @@ use std::sync::Arc;
 
 use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, LogId, LogIndex, Membership};
-use raft_server_node::NewCluster;
 use raft_server_node::hosted::child_start;
+use raft_server_node::{HistoryId, NewCluster};
 
 use super::error::ShardError;
-use super::format::{Fact, Header, Record, Stage, decode, read_part};
+use super::format::{Fact, Header, Record, Stage, read_header};
 use super::local::Local;
 use super::machine::{Machine, stored_index};
+use super::proof::Proof;
 use crate::error::GroupError;
 use crate::life;
 use crate::start::Start;
 use crate::unpoisoned::lock;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::shards";
 
 /// Fills the table from the engine. It blocks.
 pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
@@ -25,7 +29,7 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
     let snapshots = snapshots.ok_or_else(|| StorageFailure::of("the host has stopped"))?;
     for group in engine.list()? {
         let Some(stored) = engine.stored(group)? else { continue };
-        let (record, _) = decode::<Record>(&stored.record)?;
+        let record = Record::decode(&stored.record)?;
         let (registry, incarnation) = (&local.parts.registry, record.incarnation);
         let is_own = registry.is_of_this_disk(incarnation)
             || registry.identity_of(group).incarnation == incarnation
@@ -39,7 +43,7 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
         if let Ok(store) = snapshots.of_group(group, record.incarnation) {
             for held in store.list().into_iter().filter(|it| it.last.index > stored.applied) {
                 if let Ok(Some(mut reader)) = store.open(held.last)
-                    && let Ok(Header { shard, .. }) = read_part(&mut *reader)
+                    && let Ok(Header { shard, .. }) = read_header(&mut *reader)
                 {
                     local.table().incoming.insert((group, held.last.index), shard.keys);
                 }
@@ -56,33 +60,41 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         return Ok(());
     };
     let _alone = life.lock().await;
-    let (record, is_over, heard) = {
+    let (record, is_leaving, merge, heard) = {
         let table = local.table();
         let Some(it) = table.members.get(&group).filter(|it| Arc::ptr_eq(&it.life, &life)) else {
             return Ok(());
         };
-        (
-            it.record.clone(),
-            it.is_leaving || it.is_superseded || it.record.stage == Stage::Merged,
-            it.own.clone(),
-        )
+        (it.record.clone(), it.is_leaving, it.merge, it.own.clone())
     };
     let registry = &local.parts.registry;
     let is_destroyed = registry.identity_of(group).incarnation > record.incarnation;
-    let facts = heard.map(|it| *it).into_iter().chain(local.fact(group));
-    let absent_at = facts.filter(|it| lacks_member(local, &record, it)).map(|it| it.applied).max();
-    let is_removed = match absent_at {
-        Some(applied) => !may_be_added_after(local, group, applied).await,
-        None => false,
-    };
-    if is_over || is_destroyed || is_removed {
-        if local.table().begin_leaving(group) {
-            remove(local, group, !is_destroyed && registry.has(group)).await?;
+    if !is_leaving {
+        let taken = record.shard.frozen().filter(|_| record.stage == Stage::Merged);
+        let proof = match taken.map(Proof::Taken).or(merge) {
+            None if is_destroyed => Some(Proof::Tombstone),
+            None => removal(local, &record, heard).await,
+            known => known,
+        };
+        let Some(proof) = proof else {
+            return if registry.has(group) { Ok(()) } else { create(local, record).await };
+        };
+        if !local.table().begin_leaving(group) {
+            return Ok(());
         }
-    } else if !registry.has(group) {
-        create(local, record).await?;
+        let history = record.shard.history.map(HistoryId).map(tracing::field::display);
+        tracing::info!(target: TARGET, %group, history, "the member of a shard is deleted: {proof}");
     }
-    Ok(())
+    remove(local, group, !is_destroyed && registry.has(group)).await
+}
+
+/// `heard` is of the member's own history.
+async fn removal(local: &Local, record: &Record, heard: Option<Box<Fact>>) -> Option<Proof> {
+    let group = record.shard.group;
+    let facts = heard.map(|it| *it).into_iter().chain(local.fact(group));
+    let fact = facts.filter(|it| lacks_member(local, record, it)).max_by_key(|it| it.applied)?;
+    let stands = !may_be_added_after(local, group, fact.applied).await;
+    stands.then_some(Proof::Removal(fact.shard.version))
 }
 
 /// Whether a committed description lacks this member, and is later than all that name it or expect it.

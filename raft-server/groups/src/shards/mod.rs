@@ -28,14 +28,17 @@ mod format;
 mod gate;
 mod handle;
 mod keys;
+mod lineage;
 mod local;
 mod machine;
 mod members;
 mod memory;
 mod operations;
 mod port;
+mod proof;
 mod shard;
 mod steps;
+mod strangers;
 mod table;
 mod task;
 

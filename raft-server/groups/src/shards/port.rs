@@ -3,21 +3,30 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::{GroupId, Membership, NodeId};
+use raft_core::{GroupId, Incarnation, Membership, NodeId};
 use raft_server_node::hosted::SnapshotGate;
 
-use super::format::{Fact, Record, Request, ShardNote, Stage, decode, encode};
+use super::format::{Fact, Record, Request, ShardNote, Stage, encode};
 use super::gate::Gate;
 use super::keys::KeyRange;
 use super::local::Local;
+use super::shard::Shard;
 use super::steps::{Operation, Step};
-use super::table::keep_later;
+use super::table::{Table, keep_later};
 use crate::connections::{Note, ShardPort};
+use crate::observation::Finding;
 
-/// The unknown groups that a host asks about in one heartbeat interval.
-const QUESTIONS_MAX: usize = 1_024;
 /// A host that knows so many ordinary groups of other hosts forgets them, and asks again.
 const ORDINARY_MAX: usize = 1 << 17;
+
+enum Verdict {
+    /// Create an empty member.
+    Join(Incarnation),
+    /// Nothing is to be done now.
+    Leave,
+    /// It contradicts this host, or this shard of the host.
+    Unrelated(Option<GroupId>),
+}
 
 impl ShardPort for Local {
     fn has(&self, group: GroupId) -> bool {
@@ -49,14 +58,17 @@ impl ShardPort for Local {
         Arc::new(Gate { local: self, group })
     }
 
-    fn on_unknown_group(&self, group: GroupId, from: NodeId) {
+    fn findings(&self) -> Vec<Finding> {
+        self.table().strangers.findings()
+    }
+
+    fn on_unknown_group(&self, group: GroupId, from: NodeId, is_from_leader: bool) {
         if self.is_ordinary(group, from) {
             return;
         }
         let mut table = self.table();
-        let asks = self.is_vacant(&table, group)
-            && table.asked.len() < QUESTIONS_MAX
-            && table.asked.insert(group);
+        let asks =
+            self.is_vacant(&table, group) && table.strangers.asks((group, from), is_from_leader);
         drop(table);
         if asks {
             self.send(from, &ShardNote::Ask(group, None));
@@ -78,15 +90,28 @@ impl ShardPort for Local {
     }
 
     fn on_note(&self, from: NodeId, note: &[u8]) {
-        let Ok((note, _)) = decode(note) else { return };
+        let Some(note) = ShardNote::decode(note) else { return };
         match note {
             ShardNote::Ask(group, key) => {
                 let holder = key.and_then(|key| Some(self.table().holder(&key)?.group));
                 if let Some(fact) = self.fact(group).or_else(|| self.fact(holder?)) {
                     self.send(from, &ShardNote::Tell(Box::new(fact)));
                 }
+                if holder.is_some_and(|it| it != group) {
+                    // Its shard has a key of another shard here, which is reported if it lasts.
+                    self.on_unknown_group(group, from, false);
+                }
             }
-            ShardNote::Tell(fact) => on_fact(self, &fact).iter().for_each(|it| self.send(from, it)),
+            ShardNote::AskIfMerged(history, start) => {
+                let proof = self.table().proof(history, &start);
+                if let Some((shard, merged)) = proof {
+                    self.send(from, &ShardNote::Merged(shard, merged));
+                }
+            }
+            ShardNote::Merged(shard, merged) => self.table().on_merged(shard, from, &merged),
+            ShardNote::Tell(fact) => {
+                on_fact(self, from, &fact).iter().for_each(|it| self.send(from, it))
+            }
             ShardNote::Joined(group, since, incarnation) => self.table().update(group, |member| {
                 let shard = &member.record.shard;
                 let is_news = shard.since.index == since
@@ -101,25 +126,32 @@ impl ShardPort for Local {
     }
 }
 
-/// Creates an empty member of a shard that names or expects this host. Returns the response of a move's destination.
-fn on_fact(local: &Local, fact: &Fact) -> Option<ShardNote> {
+/// Returns the response of a move's destination.
+fn on_fact(local: &Local, from: NodeId, fact: &Fact) -> Option<ShardNote> {
     let (shard, node, mut table) = (&fact.shard, local.node(), local.table());
+    let (remote, timeout) = ((shard.group, from), local.parts.settings.election_timeout_min);
     let is_destination = shard.moving().is_some_and(|it| it.to == node && !it.is_aborted);
     table.learn(fact);
     if local.is_vacant(&table, shard.group) {
-        // A parent that still has the key may be about to create this member, with its data.
-        let is_claimed = table.claimant(&KeyRange::single(&shard.keys.start)).is_some();
-        if (shard.has(node) || is_destination) && !is_claimed {
-            let incarnation = local.incarnation_in(shard, None);
-            table.put(Record::new(shard.clone(), Membership::default(), Stage::Empty, incarnation));
+        let is_invited = table.strangers.is_invited(remote, is_destination);
+        match judge(local, &table, shard, is_destination, is_invited) {
+            Verdict::Join(incarnation) => {
+                let membership = Membership::default();
+                table.put(Record::new(shard.clone(), membership, Stage::Empty, incarnation));
+            }
+            Verdict::Leave => table.strangers.on_related(remote),
+            Verdict::Unrelated(own) => table.strangers.on_unrelated(remote, own, timeout),
         }
         return None;
     }
     let member = table.members.get(&shard.group).filter(|it| !it.is_leaving)?;
     let Record { incarnation, created_at, shard: ref own, .. } = member.record;
-    if own.keys.start != shard.keys.start || own.history.is_some() && own.history != shard.history {
+    // A founder that has no identity yet cannot tell its own shard from another one with the same id.
+    if own.keys.start != shard.keys.start || own.history.is_none() || own.history != shard.history {
+        table.strangers.on_unrelated(remote, Some(shard.group), timeout);
         return None;
     }
+    table.strangers.on_related(remote);
     table.update(shard.group, |it| !shard.has(node) && keep_later(&mut it.own, fact));
     drop(table);
     // A member from before the move may have missed merges. It is removed, and an empty member takes its place.
@@ -130,4 +162,38 @@ fn on_fact(local: &Local, fact: &Fact) -> Option<ShardNote> {
         shard.since.index,
         incarnation,
     ))
+}
+
+/// What to do about a shard that has no member on this host.
+fn judge(
+    local: &Local,
+    table: &Table,
+    shard: &Shard,
+    is_destination: bool,
+    is_invited: bool,
+) -> Verdict {
+    let (pinned, incarnation) =
+        (shard.incarnation(local.node()), local.incarnation_in(shard, None));
+    if pinned == Some(incarnation) {
+        // It names this very disk, and may need this member to elect a leader. A parent that still has the key may be about to
+        // create the member, with its data.
+        let is_claimed = table.claimant(&KeyRange::single(&shard.keys.start)).is_some();
+        let outdated = table.superseded_by(shard).next().map(|it| Verdict::Unrelated(Some(it)));
+        return if is_claimed {
+            outdated.unwrap_or(Verdict::Leave)
+        } else {
+            Verdict::Join(incarnation)
+        };
+    }
+    if let Some(own) = table.claimant(&shard.keys) {
+        return Verdict::Unrelated(Some(own));
+    }
+    if !shard.has(local.node()) && !is_destination {
+        return Verdict::Leave;
+    }
+    // A shard of an earlier cluster names an earlier disk, as a shard does whose member was lost. Only a leader could admit
+    // the new member. A voter that is not pinned needs none, so it joins the child of a shard that it has.
+    let is_child = pinned.is_none()
+        && table.before(&shard.keys.start).is_some_and(|it| it.shard.shares_a_disk(shard));
+    if is_invited || is_child { Verdict::Join(incarnation) } else { Verdict::Unrelated(None) }
 }

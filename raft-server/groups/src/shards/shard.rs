@@ -15,7 +15,8 @@ pub struct Shard {
     pub group: GroupId,
     /// Its keys. The start never changes.
     pub keys: KeyRange,
-    /// Rises with each split and merge. Of two descriptions that have the same key, the later has the higher epoch.
+    /// Rises with each split and merge. If a key has passed from one shard to another, the later description has the higher
+    /// epoch. A shard that is [created](super::Shards::create) begins at 0, whatever had its keys before.
     pub epoch: u64,
     /// The last entry that has changed this description.
     pub version: LogIndex,
@@ -158,11 +159,19 @@ impl Shard {
             && self.members().all(|it| self.is_voter(it) == other.is_voter(it))
     }
 
-    /// Whether this proves that `other` was merged away: a shard owns its first key for as long as it exists.
+    /// Whether this looks as if `other` was merged away: a shard owns its first key for as long as it exists. That is no
+    /// proof, because the keys may have been given to a new shard.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
         self.group != other.group
             && self.epoch > other.epoch
             && self.keys.contains(&other.keys.start)
+    }
+
+    /// Whether both pin the same incarnation on some host, which shards of different clusters do not.
+    pub(super) fn shares_a_disk(&self, other: &Self) -> bool {
+        let is_shared =
+            |it| self.incarnation(it).is_some_and(|own| other.incarnation(it) == Some(own));
+        self.members().any(is_shared)
     }
 
     /// The child or the source that it waits for.

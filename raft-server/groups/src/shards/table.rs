@@ -7,13 +7,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::{Arc, Mutex};
 
-use raft_core::{GroupId, Incarnation, LogId, LogIndex};
+use raft_core::{GroupId, Incarnation, LogId, LogIndex, NodeId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::format::{Fact, Record, Stage};
 use super::keys::KeyRange;
+use super::lineage::MergedShard;
+use super::proof::Proof;
 use super::shard::Shard;
+use super::strangers::Strangers;
 
 #[derive(Default)]
 pub(super) struct Table {
@@ -24,8 +27,7 @@ pub(super) struct Table {
     pub(super) incoming: BTreeMap<(GroupId, LogIndex), KeyRange>,
     /// The children that are being stored, each with its parent.
     pub(super) unborn: BTreeMap<GroupId, GroupId>,
-    /// The groups without a member here that this host has lately asked about.
-    pub(super) asked: BTreeSet<GroupId>,
+    pub(super) strangers: Strangers,
     /// Groups of other hosts that are not shards.
     pub(super) ordinary: BTreeSet<GroupId>,
     /// The members that may have a duty, each once.
@@ -40,8 +42,10 @@ pub(super) struct Member {
     pub(super) fence: Arc<Mutex<bool>>,
     /// Locked while it is created or removed.
     pub(super) life: Arc<tokio::sync::Mutex<()>>,
-    /// Whether the shard is known to be merged away.
-    pub(super) is_superseded: bool,
+    /// The proof that the shard was merged away, if another host has sent it.
+    pub(super) merge: Option<Proof>,
+    /// The hosts of a shard that seems to have taken its keys. They are asked for that proof.
+    pub(super) rivals: Vec<NodeId>,
     /// Whether its removal from this host is decided.
     pub(super) is_leaving: bool,
     /// The descriptions in the last snapshots that were offered.
@@ -69,8 +73,9 @@ impl Table {
         } else {
             self.starts.insert(keys.start.clone(), group);
         }
-        if record.stage == Stage::Holding {
-            self.learn(&Fact::of(&record.shard));
+        let fact = record.held().map(|_| record.fact());
+        if !self.members.contains_key(&group) {
+            self.strangers.on_member_changed(group);
         }
         let member = self.members.entry(group).or_insert_with(|| Member::new(record.clone()));
         if member.record.shard.since != since {
@@ -78,6 +83,7 @@ impl Table {
             member.begun_at = Instant::now();
         }
         member.record = record;
+        fact.iter().for_each(|fact| self.learn(fact));
         // A parent whose split has failed may skip it by a snapshot. The host then has to join the child.
         self.unborn.retain(|_, parent| *parent != group);
         self.wake(group);
@@ -86,6 +92,7 @@ impl Table {
     pub(super) fn remove(&mut self, group: GroupId) {
         if let Some(member) = self.members.remove(&group) {
             self.release(group, &member.record.shard.keys.start);
+            self.strangers.on_member_changed(group);
             self.unborn.retain(|_, parent| *parent != group);
         }
     }
@@ -126,7 +133,9 @@ impl Table {
     pub(super) fn source_of(&self, target: GroupId) -> Option<&Shard> {
         let merge = self.shard(target)?.merging()?;
         let stays = !self.members.get(&merge.source)?.is_leaving;
-        self.shard(merge.source).filter(|source| stays && source.frozen() == Some(merge))
+        let named = self.members.get(&target)?.record.partner_history();
+        let is_named = |source: &Shard| named.is_none() || named == source.history;
+        self.shard(merge.source).filter(|it| stays && it.frozen() == Some(merge) && is_named(it))
     }
 
     /// Decides to remove a member, unless a target on this host may still apply its merge.
@@ -137,24 +146,55 @@ impl Table {
         self.members.get_mut(&group).filter(|_| !is_needed).map(|it| it.is_leaving = true).is_some()
     }
 
-    /// Passes a fact to the other members that it concerns.
+    /// Passes a fact to the other members that it concerns. Ids and versions repeat in another cluster, so the histories
+    /// must match too.
     pub(super) fn learn(&mut self, fact: &Fact) {
         let shard = &fact.shard;
-        for group in Vec::from_iter(self.starting_in(&shard.keys)) {
-            self.update(group, |it| {
-                shard.supersedes(&it.record.shard)
-                    && !std::mem::replace(&mut it.is_superseded, true)
-            });
+        for group in Vec::from_iter(self.superseded_by(shard)) {
+            self.members.entry(group).and_modify(|it| it.rivals = shard.members().collect());
         }
-        if let Some(source) = shard.partner() {
-            self.update(source, |it| keep_later(&mut it.target, fact));
+        if let Some(source) = shard.partner().and_then(|it| self.shard(it))
+            && fact
+                .partner
+                .map_or_else(|| self.is_near(shard, source), |it| Some(it) == source.history)
+        {
+            self.update(source.group, |it| keep_later(&mut it.target, fact));
         }
-        let before = (Unbounded, Excluded(&*shard.keys.start));
-        if let Some((_, &previous)) = self.starts.range::<[u8], _>(before).next_back() {
-            self.update(previous, |it| {
-                it.record.shard.partner() == Some(shard.group) && keep_later(&mut it.partner, fact)
-            });
+        if let Some(previous @ Record { shard: own, .. }) = self.before(&shard.keys.start)
+            && own.partner() == Some(shard.group)
+            && previous
+                .partner_history()
+                .map_or_else(|| self.is_near(shard, own), |it| Some(it) == shard.history)
+        {
+            self.update(own.group, |it| keep_later(&mut it.partner, fact));
         }
+    }
+
+    /// The members that look as if this shard had taken their keys.
+    pub(super) fn superseded_by(&self, shard: &Shard) -> impl Iterator<Item = GroupId> {
+        self.starting_in(&shard.keys)
+            .filter(|it| self.members.get(it).is_some_and(|it| shard.supersedes(&it.record.shard)))
+    }
+
+    /// The member with the last first key before this key.
+    pub(super) fn before(&self, key: &[u8]) -> Option<&Record> {
+        let (_, group) = self.starts.range::<[u8], _>((Unbounded, Excluded(key))).next_back()?;
+        Some(&self.members.get(group)?.record)
+    }
+
+    /// The shard that has this key here, with its proof that a history which began at that key was merged away.
+    pub(super) fn proof(&self, history: u64, start: &[u8]) -> Option<(GroupId, MergedShard)> {
+        let holder = self.holder(start)?.group;
+        Some((holder, self.members.get(&holder)?.record.lineage.proof(history)?.clone()))
+    }
+
+    /// Takes the proof of a merge from the member of a shard on another host.
+    pub(super) fn on_merged(&mut self, shard: GroupId, host: NodeId, merged: &MergedShard) {
+        let Some(&group) = self.starts.get(&merged.start) else { return };
+        let proof = Proof::Merge { shard, host, epoch: merged.epoch };
+        self.update(group, |it| {
+            it.record.shard.history == Some(merged.history) && it.merge.replace(proof).is_none()
+        });
     }
 
     /// Changes a member, and wakes it if `change` returns true.
@@ -179,6 +219,12 @@ impl Table {
         Some(group)
     }
 
+    /// Whether a shard is of the same cluster as a member. For a merge whose source release 0.1.3 has not stored.
+    fn is_near(&self, shard: &Shard, member: &Shard) -> bool {
+        self.shard(shard.group)
+            .map_or_else(|| shard.shares_a_disk(member), |it| it.history == shard.history)
+    }
+
     fn starting_in(&self, keys: &KeyRange) -> impl Iterator<Item = GroupId> {
         let later = self.starts.range::<[u8], _>((Included(&*keys.start), Unbounded));
         later.take_while(|(start, _)| keys.contains(start)).map(|(_, &group)| group)
@@ -193,12 +239,18 @@ impl Table {
 }
 
 impl Member {
+    /// Whether it has to ask other hosts, although its shard may have a leader.
+    pub(super) const fn is_in_doubt(&self) -> bool {
+        self.record.shard.change.is_some() || self.merge.is_some() || !self.rivals.is_empty()
+    }
+
     fn new(record: Record) -> Self {
         Self {
             record,
             fence: Arc::default(),
             life: Arc::default(),
-            is_superseded: false,
+            merge: None,
+            rivals: Vec::new(),
             is_leaving: false,
             offered: Vec::new(),
             own: None,
@@ -213,12 +265,63 @@ impl Member {
     }
 }
 
-/// Returns whether the fact has a later description than the known one.
+/// Returns whether the fact has a later description than the known one. Those of two histories have no order.
 pub(super) fn keep_later(known: &mut Option<Box<Fact>>, fact: &Fact) -> bool {
     let order = |it: &Fact| ((it.shard.epoch, it.shard.version), it.applied);
-    let before = known.as_deref().map(order);
+    let before = known.as_deref().filter(|it| it.shard.history == fact.shard.history).map(order);
     if before < Some(order(fact)) {
         *known = Some(Box::new(fact.clone()));
     }
     before.is_none_or(|before| before.0 < order(fact).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::Membership;
+
+    use super::super::steps::{Operation, Step, after_step};
+    use super::*;
+
+    /// The target and the source of a merge in one of several clusters, which differ only in their disks and histories.
+    fn merging(cluster: u64) -> [Record; 2] {
+        let (mut members, disk) = (Membership::of_voters([NodeId(1)]), Incarnation(cluster));
+        members.nodes.entry(NodeId(1)).or_default().incarnation = Some(disk);
+        let shard = |group, keys| Shard {
+            history: Some(10 * cluster + group),
+            ..Shard::new(GroupId(group), keys, LogId::FIRST_STATE, &members)
+        };
+        let (target, source) =
+            (shard(1, KeyRange::new(b"a", b"m")), shard(2, KeyRange::new(b"m", b"z")));
+        let step = Step::Begin(target.version, Operation::Merge { source: source.clone().into() });
+        let target = after_step(&target, &step, LogId::FIRST_STATE).unwrap();
+        let [mut target, source] =
+            [target, source].map(|it| Record::new(it, members.clone(), Stage::Holding, disk));
+        target.lineage.source = source.shard.history;
+        [target, source]
+    }
+
+    /// The source would freeze for good, or thaw while its own target takes its keys.
+    #[tokio::test]
+    async fn merge_of_another_cluster_does_not_reach_a_source_with_the_same_id() {
+        for (cluster, is_of_release_0_1_3) in [(1, false), (1, true), (2, false), (2, true)] {
+            let ([_, source], [target, _]) = (merging(1), merging(cluster));
+            let mut table = Table::default();
+            table.put(source);
+            let fact = if is_of_release_0_1_3 { Fact::of(&target.shard) } else { target.fact() };
+            table.learn(&fact);
+            assert_eq!(table.members[&GroupId(2)].target.is_some(), cluster == 1);
+        }
+    }
+
+    /// The target would end an aborted merge while its own source is still frozen.
+    #[tokio::test]
+    async fn source_of_another_cluster_does_not_reach_a_target() {
+        for cluster in [1, 2] {
+            let ([target, _], [_, source]) = (merging(1), merging(cluster));
+            let mut table = Table::default();
+            table.put(target);
+            table.learn(&source.fact());
+            assert_eq!(table.members[&GroupId(1)].partner.is_some(), cluster == 1);
+        }
+    }
 }

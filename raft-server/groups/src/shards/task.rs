@@ -45,7 +45,7 @@ pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
             _ = closing.changed() => break,
             _ = retries.tick() => {
                 let mut table = local.table();
-                table.asked.clear();
+                table.strangers.on_heartbeat_interval();
                 mem::take(&mut waiting).into_iter().for_each(|group| table.wake(group));
             }
             _ = sweeps.tick() => swept = sweep(local, swept),
@@ -63,13 +63,14 @@ pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
 
 /// Has the members ask around that may have been removed or merged away. Wakes no group. Returns where to continue.
 fn sweep(local: &Local, from: GroupId) -> GroupId {
+    local.table().strangers.on_election_timeout(local.parts.settings.election_timeout_min);
     let members = Vec::from_iter(
         local
             .table()
             .members
             .range(from..)
             .take(SWEPT_MAX + 1)
-            .map(|(&group, it)| (group, it.is_superseded || it.record.shard.change.is_some())),
+            .map(|(&group, it)| (group, it.is_in_doubt())),
     );
     for &(group, is_changing) in members.iter().take(SWEPT_MAX) {
         let handle = local.parts.registry.handle(group);

@@ -13,13 +13,19 @@ pub fn history_of(membership: &Membership) -> Option<HistoryId> {
     Some(HistoryId(Recorded::read(&membership.record()?)?.history.id))
 }
 
+/// The identity of the group that splits off a history at this index.
+#[must_use]
+pub fn child_history(parent: HistoryId, index: LogIndex) -> HistoryId {
+    HistoryId(Origin::of(&[parent.0.to_le_bytes(), index.get().to_le_bytes()].concat()).0)
+}
+
 /// The first membership of a group that splits off at this index. It has the parent's members, incarnations, settings
 /// and agreements, and an established history that every member derives alike. `None` if the parent has no identity.
 #[must_use]
 pub fn child_membership(parent: &Membership, index: LogIndex) -> Option<Membership> {
     let mut record = parent.record()?;
     let Recorded { history, token, .. } = Recorded::read(&record)?;
-    let origin = Origin::of(&[history.id.to_le_bytes(), index.get().to_le_bytes()].concat());
+    let origin = Origin(child_history(HistoryId(history.id), index).0);
     let history = History { id: origin.0, index, earlier: Vec::new() };
     Recorded { history, is_established: true, token, first_state: None }.write(&mut record).ok()?;
     record.set(origin::NAME, &origin.to_string()).ok()?;

@@ -16,7 +16,7 @@ pub use crate::quic_options::QuicParts;
 pub use crate::shared_flush::{Flushing, SharedFlush};
 pub use crate::snapshots::gate::{Admission, SnapshotGate};
 pub use crate::snapshots::permits::SnapshotPermits;
-pub use child::{child_membership, child_start, history_of};
+pub use child::{child_history, child_membership, child_start, history_of};
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, SpaceLevel, StartSchedule, Turn};
 

@@ -1,0 +1,76 @@
+//! What a member knows of the shards whose keys it has taken. Pure.
+//!
+//! Each item states a committed entry, so it is true wherever it is copied. No step depends on it. The members of a shard
+//! may therefore know more or less, and release 0.1.3, which ignores it, can run beside them.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::keys::KeyRange;
+
+/// Beyond this the proofs of the earliest merges are dropped. A member that has missed one of them stays, and is reported.
+const BYTES_MAX: usize = 32 << 10;
+/// The bytes of a proof beside its key, at most.
+const PROOF_BYTES: usize = 24;
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Lineage {
+    /// The shards that were merged away and began within the keys of this one, the latest first.
+    merged: Arc<[MergedShard]>,
+    /// The history that the last merge of this target has named as its source.
+    pub(super) source: Option<u64>,
+}
+
+/// The proof that the merge of a source is committed.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(super) struct MergedShard {
+    /// That of the target after the merge.
+    pub(super) epoch: u64,
+    pub(super) history: u64,
+    /// The first key of the source. The proof stays with the shard that has this key.
+    pub(super) start: Vec<u8>,
+}
+
+impl Lineage {
+    pub(super) fn proof(&self, history: u64) -> Option<&MergedShard> {
+        self.merged.iter().find(|it| it.history == history)
+    }
+
+    /// The proofs of these lineages and `latest`, for a shard with these keys.
+    pub(super) fn of<'a>(
+        keys: &KeyRange,
+        lineages: impl IntoIterator<Item = &'a Self>,
+        latest: Option<MergedShard>,
+    ) -> Self {
+        let known = lineages.into_iter().flat_map(|it| it.merged.iter().cloned());
+        let mut merged = Vec::from_iter(known.chain(latest).filter(|it| keys.contains(&it.start)));
+        merged.sort_unstable_by(|one, other| other.cmp(one));
+        merged.dedup();
+        let mut bytes = 0;
+        let fitting = merged.into_iter().take_while(|it| {
+            bytes += PROOF_BYTES + it.start.len();
+            bytes <= BYTES_MAX
+        });
+        Self { merged: fitting.collect(), source: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proofs_follow_their_keys_and_the_earliest_make_room() {
+        let (all, mut lineage) = (KeyRange::default(), Lineage::default());
+        for number in 0..2_000_u16 {
+            let start = if number % 2 == 0 { b"a".into() } else { b"x".into() };
+            let proof = MergedShard { epoch: number.into(), history: number.into(), start };
+            lineage = Lineage::of(&all, [&lineage, &lineage], Some(proof));
+        }
+        assert!(lineage.proof(0).is_none() && lineage.proof(1_000).is_some());
+        assert!(postcard::to_allocvec(&lineage).unwrap().len() <= BYTES_MAX);
+        let lower = Lineage::of(&KeyRange::new(b"", b"m"), [&lineage], None);
+        assert!(lower.proof(1_998).is_some() && lower.proof(1_999).is_none());
+    }
+}
