@@ -23,7 +23,7 @@ use crate::etcd::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::{Cluster, identity_in};
 use crate::process::poll::until_blocking;
 
-pub(super) fn directory() -> PathBuf {
+fn directory() -> PathBuf {
     root().join("0.1.2-final")
 }
 

@@ -9,23 +9,29 @@
 //! RECORD=1 cargo test -p raft-server --test main recorded::
 //! ```
 //!
+//! From 0.1.4 on, a recording also has a directory for each of [`requests`], [`service`], [`shards`] and [`witness`].
+//! `0.1.3-final` has these for release 0.1.3: the same functions have recorded them with its crates and its program.
+//!
 //! [`upgraded`] has the recording of release 0.1.1, and [`final_code`] further data of release 0.1.2.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod files;
 mod final_code;
 mod library;
 mod machines;
+mod requests;
+mod service;
+mod shards;
 mod upgraded;
+mod witness;
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
 
-use bytes::Bytes;
 use raft_core::ports::{LogStore, SnapshotStore, StateMachine};
 use raft_core::{
     Body, ClusterSettings, CommitNotification, DeclineReason, FollowerProposals, FollowerReads,
@@ -35,6 +41,7 @@ use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine}
 use raft_storage::{FileSnapshotStore, RocksLogStore, RocksOptions};
 use raft_testkit::{Cluster as SimCluster, any, timeout_now};
 
+use self::files::{copy, read_hex, write_hex};
 use crate::process::cluster::Cluster;
 use crate::process::keys::put_of;
 use crate::process::operations::until_pinned;
@@ -68,7 +75,11 @@ fn record_in(directory: &Path) {
         );
     }
     record_data_directories(directory);
-    fs::write(directory.join("messages.hex"), messages().join("\n") + "\n").unwrap();
+    write_hex(&directory.join("messages.hex"), &messages());
+    requests::record_in(&directory.join("requests"));
+    service::record_in(&directory.join("service"));
+    shards::record_in(&directory.join("shards"));
+    witness::record_in(&directory.join("witness"));
 }
 
 /// The version of the workspace is that of the last release until the next one raises it.
@@ -78,40 +89,25 @@ fn existing_recording_is_not_replaced() {
     record_in(tempfile::tempdir().unwrap().path());
 }
 
-/// The recordings of all releases.
+/// The recordings of all releases that have a leader, a learner and messages.
 fn releases() -> Vec<PathBuf> {
+    recordings_of("learner").iter().map(|it| it.parent().unwrap().to_owned()).collect()
+}
+
+/// The directories with this name in all recordings: that of this release, and at least one more.
+fn recordings_of(name: &str) -> Vec<PathBuf> {
     record();
-    let mut found: Vec<PathBuf> =
-        fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path()).collect();
-    found.retain(|path| {
-        path.is_dir() && ![upgraded::directory(), final_code::directory()].contains(path)
-    });
+    let all = fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path().join(name));
+    let mut found: Vec<PathBuf> = all.filter(|path| path.is_dir()).collect();
     found.sort();
-    assert!(found.contains(&own()), "this release is recorded: {RECORD_AGAIN}");
+    assert!(found.contains(&own().join(name)), "this release is recorded: {RECORD_AGAIN}");
+    assert!(found.len() > 1, "an earlier release has recorded `{name}`");
     found
 }
 
 /// The directory of this release.
 fn own() -> PathBuf {
     root().join(env!("CARGO_PKG_VERSION"))
-}
-
-/// Copies a directory, without the files that neither a store nor a test reads.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    // A snapshot needs all of its files.
-    let is_snapshot = from.parent().is_some_and(|parent| parent.ends_with("snapshots"));
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_left_out =
-            ["LOCK", "LOG", "OPTIONS"].iter().any(|left_out| name.starts_with(left_out));
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &to.join(name));
-        } else if is_snapshot || !is_left_out {
-            fs::copy(entry.path(), to.join(name)).unwrap();
-        }
-    }
 }
 
 /// What the program reports of a data directory.
@@ -287,7 +283,7 @@ fn encoded(message: &Message) -> Vec<u8> {
 
 /// The messages of a cluster that elects, replicates, transfers, reads, changes its members and
 /// settings, and sends a snapshot.
-fn messages() -> Vec<String> {
+fn messages() -> Vec<Vec<u8>> {
     let mut recorded = BTreeSet::new();
     let mut c = SimCluster::new(3)
         .keep(0)
@@ -323,28 +319,18 @@ fn messages() -> Vec<String> {
     deliver(&mut c, &mut recorded);
     c.remove(2, 3);
     deliver(&mut c, &mut recorded);
-    recorded.iter().map(|bytes| hex(bytes)).collect()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    recorded.into_iter().collect()
 }
 
 #[test]
 fn messages_of_earlier_releases_are_decoded() {
     for release in releases() {
-        let text = fs::read_to_string(release.join("messages.hex")).unwrap();
         let mut kinds = BTreeSet::new();
-        for line in text.lines() {
-            let byte = |at: usize| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
-            let bytes = Bytes::from((0..line.len()).step_by(2).map(byte).collect::<Vec<u8>>());
+        for bytes in read_hex(&release.join("messages.hex")) {
             let message = wire::decode(&bytes).unwrap_or_else(|error| {
-                panic!("{}: {error}: {line}\n{RECORD_AGAIN}", release.display())
+                panic!("{}: {error}: {bytes:x}\n{RECORD_AGAIN}", release.display())
             });
-            assert_eq!(hex(&encoded(&message)), line, "{}", release.display());
+            assert_eq!(encoded(&message), bytes, "{}", release.display());
             kinds.insert(kind(message.body()));
         }
         let is_own = release == own();

@@ -26,7 +26,7 @@ use crate::process::poll::until_blocking;
 const NAME: &str = "format-4";
 const COMPACT_REVISION: u64 = 3;
 
-pub(super) fn directory() -> PathBuf {
+fn directory() -> PathBuf {
     root().join(NAME)
 }
 
