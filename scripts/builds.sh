@@ -24,3 +24,18 @@ copy_workspace() {
     tar --create --exclude target Cargo.toml Cargo.lock raft-{core,server,storage,testkit,transport-*} bench \
         docs scripts LICENSE-* | tar --extract --directory "$1"
 }
+
+# Prints a document from its first table of dependencies on.
+from_dependencies_in() {
+    sed -n '/^\[\(dev-\)\?dependencies\]$/,$p' "$1"
+}
+
+# Prints the first block of dependencies in a document.
+dependencies_in() {
+    from_dependencies_in "$1" | sed '/^```/,$d'
+}
+
+# Prints the first example after that block, with its fences.
+example_in() {
+    from_dependencies_in "$1" | awk '/^```rust/ && !state { state = 1 } state == 1; state == 1 && /^```$/ { state = 2 }'
+}

@@ -15,11 +15,12 @@ export CARGO_TARGET_DIR="$1/packages/build" CARGO_PROFILE_DEV_DEBUG=false CARGO_
 documents="$(git grep --files-with-matches --fixed-strings "git = \"$repository\"" -- '*.md')"
 for document in $documents; do
     echo "== $document"
-    rest="$(sed -n '/^\[\(dev-\)\?dependencies\]/,$p' "$document")"
     printf '[package]\nname = "reader"\nedition = "2024"\n\n' >"$project/Cargo.toml"
-    sed -e '/^```/Q' -e "s|$repository|file://$PWD|" <<<"$rest" >>"$project/Cargo.toml"
+    dependencies_in "$document" | sed "s|$repository|file://$PWD|" >>"$project/Cargo.toml"
     # As a doctest, an example needs no `main` and may have hidden lines.
-    sed -n '/^```rust/,${s|^|//! |p; /```$/q}' <<<"$rest" >"$project/src/lib.rs"
+    example_in "$document" | sed 's|^|//! |' >"$project/src/lib.rs"
+    # This one continues a tutorial, with which scripts/tutorials compiles it. Only its dependencies are built.
+    ! grep -q '^//! use super::' "$project/src/lib.rs" || : >"$project/src/lib.rs"
     cp Cargo.lock "$project"
     TMPDIR="$project" "${CARGO:-cargo}" test --quiet --doc --manifest-path "$project/Cargo.toml"
 done

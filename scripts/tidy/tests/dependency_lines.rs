@@ -1,6 +1,7 @@
 //! The dependencies that documents state. `make git-dependencies` also builds them, in minutes.
 
 use std::fs;
+use std::process::Command;
 
 use tidy::{files, report, root};
 use toml::Table;
@@ -22,22 +23,35 @@ fn documents_take_our_crates_from_the_repository() {
     report(&format!("dependencies without {source}"), &violations);
 }
 
+/// The blocks are those that the script takes, so that a mistake of the script shows too.
 #[test]
 fn dependencies_include_what_the_example_below_them_imports() {
     let mut violations = Vec::new();
-    for document in files(&[".md"]) {
-        let Some((_, rest)) = document.text.split_once("dependencies]\n") else { continue };
-        let mut parts = rest.split("```");
-        let stated: Table = parts.next().unwrap().parse().unwrap();
-        let example = parts.find(|part| part.starts_with("rust")).unwrap_or_default();
+    for document in files(&[".md"]).iter().filter(|it| it.text.contains("{ git = ")) {
+        let path = &document.path;
+        let manifest = printed_by("dependencies_in", path).parse::<Table>().unwrap_or_default();
+        let tables =
+            ["dependencies", "dev-dependencies"].map(|name| manifest.get(name)?.as_table());
+        let stated = Vec::from_iter(tables.into_iter().flatten().flat_map(Table::keys));
+        let example = printed_by("example_in", path);
+        if stated.is_empty() || example.matches("```").count() != 2 {
+            violations.push(format!("{path}: no table of dependencies with an example below it"));
+        }
         for import in example.lines().filter_map(|line| line.strip_prefix("use ")) {
             let name = import.split("::").next().unwrap();
             if !["std", "super"].contains(&name)
-                && !stated.keys().any(|stated| stated.replace('-', "_") == name)
+                && !stated.iter().any(|stated| stated.replace('-', "_") == name)
             {
-                violations.push(format!("{}: {name}", document.path));
+                violations.push(format!("{path}: its dependencies lack {name}"));
             }
         }
     }
-    report("crates that an example lacks", &violations);
+    report("examples that `make git-dependencies` cannot build", &violations);
+}
+
+fn printed_by(function: &str, document: &str) -> String {
+    let command = format!("set -euo pipefail; source scripts/builds.sh; {function} {document}");
+    let output = Command::new("bash").args(["-c", &command]).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
