@@ -27,7 +27,7 @@ pub(super) fn database(value: &str) -> Vec<u8> {
 
 /// Lets a database state the last entry that it contains, in place of its storage version. That is the only record of
 /// its page, and follows the lengths of its key and its value.
-fn with_applied(mut database: Vec<u8>, index: u64) -> Vec<u8> {
+pub(super) fn with_applied(mut database: Vec<u8>, index: u64) -> Vec<u8> {
     let key = database.windows(14).position(|it| it == b"storageVersion").unwrap();
     let lengths = [16_u32, 8].map(u32::to_le_bytes).concat();
     let record = [&lengths[..], &b"consistent_index"[..], &index.to_be_bytes()[..]].concat();
@@ -36,7 +36,7 @@ fn with_applied(mut database: Vec<u8>, index: u64) -> Vec<u8> {
 }
 
 /// A message of Protocol Buffers whose first fields are numbers, and whose next field has the data.
-fn message(numbers: &[u64], data: &[u8]) -> Vec<u8> {
+pub(super) fn message(numbers: &[u64], data: &[u8]) -> Vec<u8> {
     let (mut encoded, mut tag) = (Vec::new(), 1);
     for number in numbers {
         uint64::encode(tag, number, &mut encoded);
@@ -88,7 +88,12 @@ pub(super) fn write_member(
 }
 
 /// Replaces `member` by a database, and a log with these kinds of records and their data.
-fn write_files(members: &Members, own: usize, database: &[u8], records: Vec<(u64, Vec<u8>)>) {
+pub(super) fn write_files(
+    members: &Members,
+    own: usize,
+    database: &[u8],
+    records: Vec<(u64, Vec<u8>)>,
+) {
     let (mut checksum, mut log) = (0, Vec::new());
     for (kind, data) in records {
         checksum = crc32c::crc32c_append(checksum, &data);

@@ -31,3 +31,4 @@ mod restart;
 mod slow_clients;
 mod traces;
 mod unread;
+mod voters;

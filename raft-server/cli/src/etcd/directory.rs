@@ -114,6 +114,7 @@ impl Directory<'_> {
             election::record_node(self.path)?;
         }
         self.begin_run(&record)?;
+        self.warn_of_overlooked_voters(&record);
         if self.flags.is_forced
             && record.is_forced
             && record.run == 0
@@ -157,6 +158,14 @@ impl Directory<'_> {
             self.notes.push(format!("a change of `member` may go unnoticed: {error}"));
         }
         Ok(())
+    }
+
+    fn warn_of_overlooked_voters(&mut self, record: &NodeRecord) {
+        if self.path.join(ETCD_DATABASE).is_file()
+            && let Ok(data) = self.etcd_data()
+        {
+            self.notes.extend(data.overlooked_voters(record, self.initial));
+        }
     }
 
     /// A node that has begun with a stopped etcd leaves no mark by which its `member` would bring it back.

@@ -20,6 +20,10 @@ use super::url::Url;
 
 /// The token of the printed import, in place of that of the flags, which members that have joined later do not know.
 const TOKEN: &str = "imported";
+/// What to do if the members are unknown.
+const WITHOUT_MEMBERS: &str = "If a majority of etcd's voters starts without this member, replace it: run `etcdctl member \
+                               remove` and `etcdctl member add`, and move its data directory away. If it is the only member, \
+                               start it with --force-new-cluster";
 
 /// etcd's data in a data directory.
 #[derive(Debug)]
@@ -29,8 +33,12 @@ pub(super) struct EtcdData {
     file: PathBuf,
     /// Keeps etcd from starting on the directory, and adding to a log that the other members have compared.
     _locked: EtcdDatabase,
-    /// Those of the database.
-    members: Vec<EtcdMember>,
+    /// The records of members in the database.
+    stored: Vec<EtcdMember>,
+    /// Whether etcd reads those records.
+    is_stored_current: bool,
+    /// The members after the log, and those before a last change that may be uncommitted; or why they are unknown.
+    memberships: Result<Vec<Vec<EtcdMember>>, String>,
     /// The log, or why it cannot be used.
     log: Result<EtcdLog, String>,
 }
@@ -75,11 +83,20 @@ impl EtcdData {
         let unusable = |path: &Path, error: EtcdSnapshotError| {
             format!("{} cannot be used: {error}", path.display())
         };
-        let read = EtcdDatabase::open(&file).and_then(|it| Ok((it.members()?, it.applied()?, it)));
-        let (members, applied, database) = read.map_err(|error| unusable(&file, error))?;
+        let failed = |error| unusable(&file, error);
+        let database = EtcdDatabase::open(&file).map_err(failed)?;
+        let (stored, applied) =
+            (database.members().map_err(failed)?, database.applied().map_err(failed)?);
+        let is_stored_current = database.has_current_members().unwrap_or(false);
         let path = wal_dir.map_or_else(|| data_dir.join(ETCD_LOG), Path::to_owned);
         let log = EtcdLog::read(&path, applied).map_err(|error| unusable(&path, error));
-        Ok(Self { data_dir: data_dir.to_owned(), file, _locked: database, members, log })
+        let memberships = log.as_ref().map_err(Clone::clone).and_then(|log| {
+            let established = || log.established_memberships(&database, &file.with_file_name(""));
+            let restored = log.restored_members().map(|members| Ok(vec![members.to_vec()]));
+            restored.unwrap_or_else(established).map_err(|error| error.to_string())
+        });
+        let data_dir = data_dir.to_owned();
+        Ok(Self { data_dir, file, _locked: database, stored, is_stored_current, memberships, log })
     }
 
     /// Whether a restore has written it, and etcd has acknowledged nothing since.
@@ -116,14 +133,17 @@ impl EtcdData {
             Ok(log) => log,
             Err(reason) => return Ok(refuse(reason)),
         };
-        let memberships = log.memberships(&self.members);
-        let members = log.restored_members().unwrap_or(&memberships[0][..]);
-        let listed = match founders(log.member_id, members, initial, is_forced) {
+        let memberships = match &self.memberships {
+            Ok(memberships) => memberships,
+            Err(_) if is_forced => &vec![Vec::new()],
+            Err(reason) => return Ok(refuse(&format!("{reason}. {WITHOUT_MEMBERS}"))),
+        };
+        let listed = match founders(log.member_id, &memberships[0], initial, is_forced) {
             Ok(listed) => listed,
             Err(reason) => return Ok(refuse(&reason)),
         };
         let place = || place_of(&listed, log.cluster_id, log.last);
-        let election = election(log, &memberships, initial);
+        let election = election(log, memberships, initial);
         if is_forced && (self.is_restored() || log.is_complete()) {
             let winner =
                 (!self.is_restored()).then(|| election.force(&self.data_dir)).transpose()?;
@@ -144,9 +164,9 @@ impl EtcdData {
             Outcome::Running(cluster) if log.has_committed_beyond(last_of(cluster.cluster)) => {
                 let message = format!(
                     "{} holds data of etcd with committed writes that are missing in a node which runs already, at \
-                     another member's peer URL. To keep them, stop that node, start the members that have the later \
-                     data, and then start it with an empty data directory. To give them up, move `member` out of \
-                     this data directory",
+                     another member's peer URL. To keep them, and give up the writes to that node, stop it, and start the \
+                     members that have the later data. Then move its data directory away, and start it with all members \
+                     in --initial-cluster. To give them up, move `member` out of this data directory",
                     self.data_dir.display()
                 );
                 return Err(Failure::new(Exit::Config, message));
@@ -159,6 +179,33 @@ impl EtcdData {
         })
     }
 
+    /// A warning if this node has begun its cluster as release 0.1.3 does, with the voters that the database states, and etcd
+    /// had further ones. The id of the cluster shows that.
+    pub(super) fn overlooked_voters(
+        &self,
+        record: &NodeRecord,
+        initial: &Initial,
+    ) -> Option<String> {
+        let (log, members) = (self.log.as_ref().ok()?, &self.memberships.as_ref().ok()?[0]);
+        let assumed = &log.memberships(&self.stored)[0];
+        let has_begun_with = |members| {
+            founders(log.member_id, members, initial, false).is_ok_and(|it| {
+                place_of(&it, log.cluster_id, log.last).cluster == record.identity.cluster
+            })
+        };
+        let counted = voters(assumed);
+        let overlooked = members.iter().filter(|it| !it.is_learner && !counted.contains(&it.id));
+        let overlooked: Vec<_> = overlooked.flat_map(|it| it.peer_urls.first().cloned()).collect();
+        (!overlooked.is_empty() && has_begun_with(assumed) && !has_begun_with(members)).then(|| {
+            format!(
+                "this cluster has begun without etcd's voters at {}, and may lack writes that etcd acknowledged. Those are \
+                 in `member` of these voters: keep their data directories, and see \"A cluster that lacks voters of etcd\" in \
+                 moving-from-etcd.md in the manual",
+                overlooked.join(", ")
+            )
+        })
+    }
+
     /// Releases up to 0.1.2 have not recorded `member`. Their identity file has a fingerprint of the imported file, and
     /// its cluster id shows whether the printed command has written it.
     pub(super) fn was_imported_by(&self, record: &NodeRecord, initial: &Initial) -> Imported {
@@ -166,8 +213,10 @@ impl EtcdData {
         if file.is_ok_and(|file| record.is_import_of(&file.hash())) {
             return Imported::Yes;
         }
-        let printed = listed(&self.members, initial).ok().map(|it| Place::first(&it, TOKEN));
-        let is_other = match printed.filter(|it| it.cluster == record.identity.cluster) {
+        // Releases up to 0.1.3 print the members of the database.
+        let printed = [self.listed_for_import(initial), listed(&self.stored, None, initial)];
+        let mut printed = printed.iter().flatten().map(|it| Place::first(it, TOKEN));
+        let is_other = match printed.find(|it| it.cluster == record.identity.cluster) {
             // The command of an only member names this very file.
             Some(place) => {
                 record.epoch == 0 && place.members == record.addresses && place.members.len() == 1
@@ -193,9 +242,23 @@ impl EtcdData {
         written.zip(created).is_some_and(|(written, created)| written > created)
     }
 
+    /// The members for an import by hand. Records that etcd does not read count only if the flags confirm them.
+    fn listed_for_import(&self, initial: &Initial) -> Result<Listed, String> {
+        if let (Ok(log), Ok(memberships)) = (&self.log, &self.memberships) {
+            return listed(&memberships[0], Some(log.member_id), initial);
+        }
+        let stored = listed(&self.stored, None, initial)?;
+        let place = |listed: &Listed| Place::first(listed, TOKEN);
+        if self.is_stored_current || initial.listed().is_ok_and(|it| place(&it) == place(&stored)) {
+            return Ok(stored);
+        }
+        Err("you must name the members yourself: the database may list stale ones, and differs from --initial-cluster"
+            .to_owned())
+    }
+
     fn advice(&self, initial: &Initial) -> Result<String, String> {
         let Place { cluster, node, members, .. } =
-            Place::first(&listed(&self.members, initial)?, TOKEN);
+            Place::first(&self.listed_for_import(initial)?, TOKEN);
         let (steps, file) = if members.len() == 1 {
             let steps = "Start and stop etcd once more, and try again. To take the database as it is, run this";
             (steps.to_owned(), quoted(&self.data_dir.join(ETCD_DATABASE)))
@@ -235,10 +298,7 @@ fn forced_place(place: Place, cluster_id: u64, initial: &Initial) -> Place {
 
 /// The part of the member with this log. It is a candidate if it is a voter and can apply its whole log.
 fn election(log: &EtcdLog, memberships: &[Vec<EtcdMember>], initial: &Initial) -> Election {
-    let voters = |members: &Vec<EtcdMember>| -> BTreeSet<u64> {
-        members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect()
-    };
-    let voters: Vec<_> = memberships.iter().map(voters).collect();
+    let voters: Vec<_> = memberships.iter().map(|it| voters(it)).collect();
     let own = Rank { last: log.last, member: log.member_id };
     let choice = (log.is_complete() && voters[0].contains(&own.member)).then_some(own);
     let others = memberships.iter().flatten().filter(|it| it.id != own.member);
@@ -251,6 +311,10 @@ fn election(log: &EtcdLog, memberships: &[Vec<EtcdMember>], initial: &Initial) -
         voters,
         addresses: addresses.into_iter().collect(),
     }
+}
+
+fn voters(members: &[EtcdMember]) -> BTreeSet<u64> {
+    members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect()
 }
 
 /// The members of the new cluster if it begins here: this one, and the voters. A learner would count toward the quorum.
@@ -270,7 +334,7 @@ fn founders(
 }
 
 /// The members that etcd has now. Its flags name those of the time at which this member began.
-fn listed(stored: &[EtcdMember], initial: &Initial) -> Result<Listed, String> {
+fn listed(stored: &[EtcdMember], own_id: Option<u64>, initial: &Initial) -> Result<Listed, String> {
     if stored.is_empty() {
         return initial.listed();
     }
@@ -278,7 +342,10 @@ fn listed(stored: &[EtcdMember], initial: &Initial) -> Result<Listed, String> {
     let by_url =
         others.iter().position(|urls| urls.iter().any(|it| initial.advertised.contains(it)));
     let by_name = || stored.iter().position(|member| member.name == initial.name);
-    let own = by_url.or_else(by_name).or_else(|| (stored.len() == 1).then_some(0));
+    let own = match own_id {
+        Some(id) => stored.iter().position(|member| member.id == id),
+        None => by_url.or_else(by_name).or_else(|| (stored.len() == 1).then_some(0)),
+    };
     let own = own.ok_or_else(|| format!("etcd has no member `{}` in it", initial.name))?;
     Ok(Listed { own: others.remove(own), others })
 }
@@ -317,8 +384,9 @@ mod tests {
     /// The first member of kubeadm's cluster lists only itself, and would become a cluster of its own.
     #[test]
     fn members_are_those_of_the_database() {
-        let place =
-            |line| listed(&stored(), &initial(line)).map(|listed| Place::first(&listed, TOKEN));
+        let place = |line| {
+            listed(&stored(), None, &initial(line)).map(|listed| Place::first(&listed, TOKEN))
+        };
         let first = place("--name a --initial-cluster a=http://10.0.0.1:1").unwrap();
         let second = place("--name a --initial-advertise-peer-urls http://10.0.0.2:1").unwrap();
         assert_eq!((first.node, second.node, first.members.len()), (1, 2, 2));

@@ -1,5 +1,6 @@
 //! What a database of etcd says about itself, without converting it.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
@@ -42,7 +43,7 @@ impl EtcdDatabase {
         BoltFile::open(file, length).map(Self)
     }
 
-    /// Its members, with the learners.
+    /// Its records of members, with the learners. They [may be stale](Self::has_current_members).
     ///
     /// # Errors
     /// When it is damaged.
@@ -53,6 +54,15 @@ impl EtcdDatabase {
             Ok(())
         })?;
         Ok(members)
+    }
+
+    /// Whether etcd lists [`members`](Self::members) as its members, as it does from release 3.6 on. Earlier releases do
+    /// not read these records, and leave stale ones.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn has_current_members(&self) -> Result<bool, Error> {
+        Ok(self.cluster_version()? >= (3, 6))
     }
 
     /// Its alarms.
@@ -73,15 +83,8 @@ impl EtcdDatabase {
     /// # Errors
     /// When it is damaged.
     pub fn applied(&self) -> Result<u64, Error> {
-        let mut index = 0;
-        self.0.for_each(schema::META, |key, value| {
-            if key == schema::APPLIED {
-                let bytes = value.try_into().map_err(|_| invalid(schema::META, key))?;
-                index = u64::from_be_bytes(bytes);
-            }
-            Ok(())
-        })?;
-        Ok(index)
+        let index = self.record(schema::META, schema::APPLIED, |it| it.try_into().ok())?;
+        Ok(index.map_or(0, u64::from_be_bytes))
     }
 
     /// A hash of the records that an import reads. Two restores of one snapshot agree in it, although their pages may
@@ -105,6 +108,54 @@ impl EtcdDatabase {
         }
         let digest = context.finish();
         Ok(u64::from_be_bytes(std::array::from_fn(|place| digest.as_ref()[place])))
+    }
+
+    /// The major and minor version; zero until the members have agreed on one. `storageVersion` does not tell the
+    /// release: 3.4 and 3.5 leave it in a snapshot that they restore.
+    pub(super) fn cluster_version(&self) -> Result<(u64, u64), Error> {
+        let version = self.record(schema::CLUSTER, schema::CLUSTER_VERSION, |value| {
+            let mut numbers = str::from_utf8(value).ok()?.split('.').map(|it| it.parse().ok());
+            numbers.next()?.zip(numbers.next()?)
+        })?;
+        Ok(version.unwrap_or_default())
+    }
+
+    pub(super) fn removed_members(&self) -> Result<BTreeSet<u64>, Error> {
+        let mut ids = BTreeSet::new();
+        self.0.for_each(schema::REMOVED_MEMBERS, |key, _| {
+            let id = str::from_utf8(key).ok().and_then(|it| u64::from_str_radix(it, 16).ok());
+            ids.insert(id.ok_or_else(|| invalid(schema::REMOVED_MEMBERS, key))?);
+            Ok(())
+        })?;
+        Ok(ids)
+    }
+
+    /// The voters of `confState`.
+    pub(super) fn voters(&self) -> Result<Option<BTreeSet<u64>>, Error> {
+        #[derive(serde::Deserialize)]
+        struct Roles {
+            voters: Option<BTreeSet<u64>>,
+        }
+        let parse = |value: &[u8]| serde_json::from_slice::<Option<Roles>>(value).ok();
+        let roles = self.record(schema::META, schema::ROLES_OF_MEMBERS, parse)?;
+        Ok(roles.flatten().and_then(|it| it.voters))
+    }
+
+    /// The value of a key. `parse` returns `None` for an invalid one.
+    fn record<T>(
+        &self,
+        bucket: &str,
+        wanted: &[u8],
+        parse: impl Fn(&[u8]) -> Option<T>,
+    ) -> Result<Option<T>, Error> {
+        let mut found = None;
+        self.0.for_each(bucket, |key, value| {
+            if key == wanted {
+                found = Some(parse(value).ok_or_else(|| invalid(bucket, key))?);
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 }
 

@@ -23,6 +23,12 @@ pub enum EtcdSnapshotError {
         /// What is wrong, and where.
         detail: String,
     },
+    /// The files of a member do not show who the members are.
+    #[error("the members of etcd cannot be established: {detail}")]
+    UnknownMembers {
+        /// What is missing or contradictory.
+        detail: String,
+    },
     /// A temporary file cannot be written or read.
     #[error("using the temporary file {path} failed: {source}")]
     Scratch {

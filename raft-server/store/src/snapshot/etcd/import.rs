@@ -76,7 +76,8 @@ impl EtcdSnapshot {
         Ok(Self { database, hash, is_verified, is_followed: false })
     }
 
-    /// The members of etcd in such a file, each with its name and its peer URLs. Reads only these records.
+    /// The records of members in such a file, each with its name and its peer URLs. Reads only these records, which
+    /// [may be stale](EtcdDatabase::has_current_members).
     ///
     /// # Errors
     /// When the file cannot be read, is of another kind, or is damaged.

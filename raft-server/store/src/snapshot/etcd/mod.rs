@@ -9,8 +9,11 @@ mod error;
 mod export;
 mod import;
 mod imported_state;
+mod membership;
+mod roster;
 mod schema;
 mod scratch;
+mod snap;
 mod sorter;
 #[cfg(test)]
 mod tests;

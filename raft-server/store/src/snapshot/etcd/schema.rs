@@ -24,10 +24,13 @@ pub(super) const USERS: &str = "authUsers";
 pub(super) const ROLES: &str = "authRoles";
 /// Each value is JSON, with `name` and `peerURLs`.
 pub(super) const MEMBERS: &str = "members";
+/// Each key is the id of a member, in hexadecimal.
+pub(super) const REMOVED_MEMBERS: &str = "members_removed";
+pub(super) const CLUSTER: &str = "cluster";
 /// Each key is an `AlarmMember`.
 pub(super) const ALARMS: &str = "alarm";
 /// The buckets about the members, which a new cluster does not take over.
-pub(super) const OF_MEMBERS: [&str; 4] = [ALARMS, "cluster", MEMBERS, "members_removed"];
+pub(super) const OF_MEMBERS: [&str; 4] = [ALARMS, CLUSTER, MEMBERS, REMOVED_MEMBERS];
 
 /// Ascending.
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
@@ -35,6 +38,10 @@ pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCo
 pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
 /// In `meta`: the index of the last entry of etcd's log that the database contains.
 pub(super) const APPLIED: &[u8] = b"consistent_index";
+/// In `meta`, since release 3.5: JSON with the ids of the `voters`.
+pub(super) const ROLES_OF_MEMBERS: &[u8] = b"confState";
+/// In `cluster`: text such as `3.5.0`, the earliest release among the members.
+pub(super) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";
 pub(super) const AUTH_REVISION: &[u8] = b"authRevision";
 

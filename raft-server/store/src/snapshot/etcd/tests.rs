@@ -205,10 +205,10 @@ fn export_that_ends_in_any_way_leaves_no_files() {
     assert_eq!(temporary_directories(&reader), 0);
 }
 
-type Bucket = (&'static str, Vec<(Vec<u8>, Vec<u8>)>);
+pub(super) type Bucket = (&'static str, Vec<(Vec<u8>, Vec<u8>)>);
 
 /// A database without a hash.
-fn database(buckets: Vec<Bucket>) -> Vec<u8> {
+pub(super) fn database(buckets: Vec<Bucket>) -> Vec<u8> {
     let directory = raft_server_fixtures::scratch::directory();
     let path = directory.path().join("db");
     let mut writer = BoltWriter::new(ScratchFile::create(path.clone(), 0).unwrap()).unwrap();

@@ -4,6 +4,7 @@
 //! in zeros. A frame is eight bytes, little-endian, with the length of a [`Record`] in the lower seven; that record;
 //! and padding to a multiple of eight. Each record has the CRC-32C of the data of all records up to it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind, Read};
 use std::path::Path;
@@ -12,6 +13,7 @@ use prost::Message;
 
 use super::database::EtcdMember;
 use super::error::EtcdSnapshotError as Error;
+use super::roster::MembershipChange;
 
 /// The kinds of records.
 const METADATA: i64 = 1;
@@ -20,10 +22,7 @@ const STATE: i64 = 3;
 const CHECKSUM: i64 = 4;
 const SNAPSHOT: i64 = 5;
 /// The kind of an entry that adds or removes one member.
-const MEMBERSHIP_CHANGE: i32 = 1;
-/// The kinds of such a change, besides those that add a voter or a learner.
-const REMOVE: i32 = 1;
-const UPDATE: i32 = 2;
+pub(super) const MEMBERSHIP_CHANGE: i32 = 1;
 /// A write that is interrupted leaves whole sectors of the file as they were: zero.
 const SECTOR_BYTES: u64 = 512;
 /// The most bytes of a record. A request of etcd has 1.5 MiB unless it is configured otherwise.
@@ -46,13 +45,19 @@ pub struct EtcdLog {
     pub tail: Vec<EtcdEntry>,
     /// Changes with every record.
     pub checksum: u32,
-    applied: u64,
+    pub(super) applied: u64,
     /// The index of the first entry or snapshot with the last term.
     term_start: u64,
     /// The index of its latest snapshot.
     pub snapshot_index: u64,
     /// The members that the entries of the first term add, from the first entry on.
     founders: Vec<EtcdMember>,
+    /// It has every entry after this index.
+    pub(super) whole_after: u64,
+    /// The entries that change the members, also those that the database contains.
+    pub(super) changes: Vec<EtcdEntry>,
+    /// The term and the index of each snapshot that it names.
+    pub(super) snapshots: BTreeSet<(u64, u64)>,
 }
 
 /// An entry of etcd's log.
@@ -106,17 +111,6 @@ struct Snapshot {
     term: u64,
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct MembershipChange {
-    #[prost(int32, tag = "2")]
-    kind: i32,
-    #[prost(uint64, tag = "3")]
-    member_id: u64,
-    /// The member, as JSON.
-    #[prost(bytes = "vec", tag = "4")]
-    context: Vec<u8>,
-}
-
 impl EtcdLog {
     /// Reads all records, and keeps the entries after `applied`, the last index in the member's database.
     ///
@@ -157,20 +151,6 @@ impl EtcdLog {
     #[must_use]
     pub const fn has_committed_beyond(&self, (term, index): (u64, u64)) -> bool {
         self.commit > index || self.last.0 > term && self.commit >= self.term_start
-    }
-
-    /// The members after the whole log, given those of the database. If the last change is not known to be committed,
-    /// the members before it follow: etcd may still have counted their votes.
-    #[must_use]
-    pub fn memberships(&self, stored: &[EtcdMember]) -> Vec<Vec<EtcdMember>> {
-        let (mut members, mut before) = (stored.to_vec(), None);
-        for entry in self.tail.iter().filter(|entry| entry.kind == MEMBERSHIP_CHANGE) {
-            before = (entry.index > self.commit).then(|| members.clone());
-            if let Ok(change) = MembershipChange::decode(&entry.data[..]) {
-                change.apply(&mut members);
-            }
-        }
-        [members].into_iter().chain(before).collect()
     }
 
     fn read_file(&mut self, path: &Path, is_last: bool) -> Result<(), Error> {
@@ -231,10 +211,13 @@ impl EtcdLog {
             SNAPSHOT => {
                 let Snapshot { index, term } = Snapshot::decode(data).ok()?;
                 self.snapshot_index = self.snapshot_index.max(index);
+                self.snapshots.insert((term, index));
                 // A snapshot from the leader replaces the log.
                 if (term, index) > self.last {
                     self.end_at(term, index);
                     self.tail.clear();
+                    self.changes.clear();
+                    self.whole_after = index;
                 }
             }
             CHECKSUM => {}
@@ -252,6 +235,14 @@ impl EtcdLog {
 
     /// An entry replaces those from its index on.
     fn add_entry(&mut self, entry: EtcdEntry) {
+        let previous = entry.index.saturating_sub(1);
+        if !(self.whole_after..=self.last.1).contains(&previous) {
+            self.whole_after = previous;
+        }
+        self.changes.truncate(self.changes.partition_point(|it| it.index < entry.index));
+        if entry.kind != 0 {
+            self.changes.push(entry.clone());
+        }
         self.end_at(entry.term, entry.index);
         if entry.kind == MEMBERSHIP_CHANGE && self.last == (1, self.founders.len() as u64 + 1) {
             let change = MembershipChange::decode(&entry.data[..]).unwrap_or_default();
@@ -260,27 +251,6 @@ impl EtcdLog {
         self.tail.truncate(self.tail.partition_point(|it| it.index < entry.index));
         if entry.index > self.applied {
             self.tail.push(entry);
-        }
-    }
-}
-
-impl MembershipChange {
-    /// etcd refuses a change that repeats the id or a URL of another member.
-    fn apply(&self, members: &mut Vec<EtcdMember>) {
-        let context: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
-        let is_promotion = context["isPromote"] == true;
-        let stated = serde_json::from_value::<EtcdMember>(context).ok().filter(|stated| {
-            let others = members.iter().filter(|it| it.id != self.member_id);
-            !others.flat_map(|it| &it.peer_urls).any(|url| stated.peer_urls.contains(url))
-        });
-        match (members.iter().position(|it| it.id == self.member_id), self.kind, stated) {
-            (Some(place), REMOVE, _) => drop(members.remove(place)),
-            (Some(place), UPDATE, Some(stated)) => members[place].peer_urls = stated.peer_urls,
-            (Some(place), _, _) if is_promotion => members[place].is_learner = false,
-            (None, kind, Some(stated)) if ![REMOVE, UPDATE].contains(&kind) && !is_promotion => {
-                members.push(stated);
-            }
-            _ => {}
         }
     }
 }
@@ -294,17 +264,31 @@ fn is_torn(frame: &[u8], length: u64, offset: u64) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     /// A kind and its data.
-    type Written = (i64, Vec<u8>);
+    pub(in super::super) type Written = (i64, Vec<u8>);
 
-    fn entry(term: u64, index: u64, data: &str) -> Written {
+    pub(in super::super) fn entry(term: u64, index: u64, data: &str) -> Written {
         (ENTRY, EtcdEntry { kind: 0, term, index, data: data.into() }.encode_to_vec())
     }
 
-    fn snapshot(term: u64, index: u64) -> Written {
+    pub(in super::super) fn committed(commit: u64) -> Written {
+        (STATE, State { term: 2, commit }.encode_to_vec())
+    }
+
+    pub(in super::super) fn change(
+        index: u64,
+        kind: i32,
+        member_id: u64,
+        context: &str,
+    ) -> Written {
+        let data = MembershipChange { kind, member_id, context: context.into() }.encode_to_vec();
+        (ENTRY, EtcdEntry { kind: MEMBERSHIP_CHANGE, term: 2, index, data }.encode_to_vec())
+    }
+
+    pub(in super::super) fn snapshot(term: u64, index: u64) -> Written {
         (SNAPSHOT, Snapshot { index, term }.encode_to_vec())
     }
 
@@ -313,13 +297,18 @@ mod tests {
         let context = br#"{"id":7,"peerURLs":["http://a:1"],"name":"a"}"#.to_vec();
         let data = MembershipChange { kind: 0, member_id: 7, context }.encode_to_vec();
         let first = [
-            (CHECKSUM, Vec::new()),
-            (METADATA, Metadata { member_id: 7, cluster_id: 9 }.encode_to_vec()),
             snapshot(0, 0),
             (ENTRY, EtcdEntry { kind: MEMBERSHIP_CHANGE, term: 1, index: 1, data }.encode_to_vec()),
         ];
+        file_of(&[&first[..], further].concat())
+    }
+
+    /// The file of member 7 with these records.
+    pub(in super::super) fn file_of(records: &[Written]) -> Vec<u8> {
+        let metadata = Metadata { member_id: 7, cluster_id: 9 }.encode_to_vec();
+        let first = [(CHECKSUM, Vec::new()), (METADATA, metadata)];
         let (mut checksum, mut bytes) = (0, Vec::new());
-        for (kind, data) in first.iter().chain(further).cloned() {
+        for (kind, data) in first.iter().chain(records).cloned() {
             checksum = crc32c::crc32c_append(checksum, &data);
             let record = Record { kind, checksum, data }.encode_to_vec();
             let padding = record.len().next_multiple_of(8) - record.len();
@@ -371,16 +360,11 @@ mod tests {
 
     #[test]
     fn members_before_a_change_count_until_it_is_committed() {
-        let change = |index, kind, context: &str| {
-            let data = MembershipChange { kind, member_id: 8, context: context.into() };
-            let data = data.encode_to_vec();
-            (ENTRY, EtcdEntry { kind: MEMBERSHIP_CHANGE, term: 2, index, data }.encode_to_vec())
-        };
         let records = [
-            change(2, 3, r#"{"id":8,"peerURLs":["http://b:1"],"isLearner":true}"#),
-            change(3, 0, r#"{"id":8,"peerURLs":null,"isPromote":true}"#),
-            (STATE, State { term: 2, commit: 3 }.encode_to_vec()),
-            change(4, REMOVE, ""),
+            change(2, 3, 8, r#"{"id":8,"peerURLs":["http://b:1"],"isLearner":true}"#),
+            change(3, 0, 8, r#"{"id":8,"peerURLs":null,"isPromote":true}"#),
+            committed(3),
+            change(4, 1, 8, ""),
         ];
         let voters = |count: usize| -> Vec<usize> {
             let all = read(&file(&records[..count]), 0).unwrap().memberships(&[]);
