@@ -217,9 +217,12 @@ etcd-compare: server ## Send the same requests to raft-server and to etcd; compa
 etcd-clients: server ## Run client libraries of etcd against raft-server
 	@BUILD_DIR="$(TARGET_DIR)/etcd-client" scripts/etcd/clients.sh "$(SERVER)"
 
-etcd-migration: server ## Move data from etcd to three nodes and back; compare it after each move
-	@scripts/etcd/migration.py "$(SERVER)"
-	@scripts/etcd/in_place.py "$(SERVER)"
+etcd-migration: ETCD_RELEASES = $(abspath $(TARGET_DIR))/tools/etcd-releases
+etcd-migration: server ## Move data from etcd to three nodes and back; start on the directories of etcd 3.4 to 3.7; takes TESTS
+	@scripts/etcd/releases.sh "$(TARGET_DIR)"
+	@PATH="$(ETCD_RELEASES)/3.7:$$PATH" scripts/etcd/migration.py "$(SERVER)"
+	@PATH="$(ETCD_RELEASES)/3.7:$$PATH" scripts/etcd/in_place.py "$(SERVER)"
+	@ETCD_RELEASES="$(ETCD_RELEASES)" scripts/etcd/releases.py "$(SERVER)"
 
 etcd-live-move: server ## Move a control plane of Kubernetes under load from etcd to three nodes; show the pause
 	@scripts/etcd/live_move.py "$(SERVER)"

@@ -44,7 +44,7 @@ main() {
             ;;
         etcd-migration)
             need_namespaces
-            need_etcd
+            scripts/etcd/releases.sh "$target_dir" || skip "needs Go $go_version and micromamba for etcd 3.4 to 3.7"
             ;;
         etcd-deployments | etcd-live-move)
             need_namespaces

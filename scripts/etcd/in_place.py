@@ -30,7 +30,8 @@ class Cluster:
     """Members that run either program, with the same flags."""
 
     def __init__(self, trial: Trial, name: str, count: int) -> None:
-        self.trial, self.name, self.members = trial, name, range(count)
+        self.trial, self.name = trial, name
+        self.members: Sequence[int] = range(count)
         self.numbers = itertools.count()
         # The revision of each key whose write was acknowledged.
         self.acknowledged: dict[str, str] = {}
@@ -38,11 +39,16 @@ class Cluster:
     def process(self, member: int) -> str:
         return f"{self.name}-{member}"
 
+    def url(self, member: int) -> str:
+        return f"http://127.0.0.1:{3380 + member}"
+
+    def initial_flags(self, member: int) -> list[str]:
+        return ["--initial-cluster", ",".join(f"m{it}={self.url(it)}" for it in self.members)]
+
     def flags(self, member: int) -> list[str]:
-        peer, client = f"http://127.0.0.1:{3380 + member}", f"http://127.0.0.1:{3370 + member}"
+        peer, client = self.url(member), f"http://127.0.0.1:{3370 + member}"
         return [
-            "--name", f"m{member}", "--data-dir", self.process(member),
-            "--initial-cluster", ",".join(f"m{it}=http://127.0.0.1:{3380 + it}" for it in self.members),
+            "--name", f"m{member}", "--data-dir", self.process(member), *self.initial_flags(member),
             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
             "--listen-client-urls", client, "--advertise-client-urls", client]
 
@@ -52,10 +58,13 @@ class Cluster:
         for member in members:
             self.trial.until(self.process(member), 60, partial(self.call, member, "kv/range", key=encode("-")))
 
-    def call(self, member: int, path: str, **request: str) -> dict[str, Any]:
+    def call(self, member: int, path: str, **request: object) -> dict[str, Any]:
+        return self.request(member, "POST", f"/v3/{path}", json.dumps(request))
+
+    def request(self, member: int, method: str, path: str, body: str | None = None) -> dict[str, Any]:
         connection = http.client.HTTPConnection("127.0.0.1", 3370 + member, timeout=10)
         try:
-            connection.request("POST", f"/v3/{path}", json.dumps(request))
+            connection.request(method, path, body)
             response = connection.getresponse()
             if response.status != 200:
                 raise Failure(f"{path}: {response.status} {response.read().decode()}")
@@ -94,6 +103,14 @@ class Cluster:
         paths = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
         return {path: hashlib.sha256(path.read_bytes()).digest() for path in paths}
 
+    def check_members(self) -> None:
+        def voters() -> list[str]:
+            listed = self.call(0, "cluster/member/list")["members"]
+            return sorted(url for it in listed if not it.get("isLearner") for url in it["peerURLs"])
+
+        found, expected = voters(), sorted(map(self.url, self.members))
+        self.trial.check(f"{self.name} has etcd's voters", found == expected, f"{len(found)} of {len(expected)}")
+
     def take_over(self, *groups: Sequence[int]) -> None:
         """Starts raft-server on one group of members after the other, and checks every member."""
         before = self.files()
@@ -106,6 +123,7 @@ class Cluster:
             detail = f"{lost} of {len(self.acknowledged)} lost"
             self.trial.check(f"{self.process(member)} has every acknowledged write", not lost, detail)
         self.call(0, "kv/put", key=encode("later"))
+        self.check_members()
         for member in self.members:
             self.trial.kill(self.process(member))
         self.trial.check(f"{self.name}: etcd's files are unchanged", self.files() == before, f"{len(before)} files")
@@ -119,24 +137,24 @@ def refusal(trial: Trial, command: Sequence[str | Path]) -> str:
     return ""
 
 
-def steps(trial: Trial, _: object) -> None:
+def steps(etcd: str, trial: Trial, _: object) -> None:
     for name, count in [("single", 1), ("killed", 3)]:
         cluster = Cluster(trial, name, count)
-        cluster.start([ETCD], cluster.members)
+        cluster.start([etcd], cluster.members)
         said = refusal(trial, [SERVER, "etcd", *cluster.flags(0)])
         trial.check(f"{name}: a running etcd is refused", "etcd is using it" in said, said[-60:])
         cluster.interrupt_writes(cluster.members, lambda process: process.kill())
         cluster.take_over(cluster.members)
 
     cluster = Cluster(trial, "stale", 3)
-    cluster.start([ETCD], cluster.members)
+    cluster.start([etcd], cluster.members)
     cluster.interrupt_writes([0], lambda process: process.terminate())
     cluster.interrupt_writes([1, 2], lambda process: process.kill())
     cluster.take_over([0, 1], [2])
 
 
 SERVER = server_argument()
-ETCD = find_programs(["etcd"], os.environ.get("ETCD_BIN"), "Debian has it in etcd-server.")["etcd"]
 
 if __name__ == "__main__":
-    run(SERVER, steps, start_store=lambda *_: None)
+    programs = find_programs(["etcd"], os.environ.get("ETCD_BIN"), "Debian has it in etcd-server.")
+    run(SERVER, partial(steps, programs["etcd"]), start_store=lambda *_: None)
