@@ -145,6 +145,7 @@ async fn start(site: &TempDir, service: Service<impl Versioned>) -> Running {
     fs::write(&file, format!("cluster_id = '{cluster}'\nbootstrap = {is_new}{CONFIG}")).unwrap();
     let config = config::load_for(ProgramKind::Typed, Default::default(), Some(&file)).unwrap().0;
     let running = service.start(config, Surroundings::default()).await.unwrap();
+    running.node.campaign().await;
     read(&running.node).await;
     running
 }
