@@ -2,22 +2,29 @@
 # Fails if a program that was written for a release no longer compiles. The programs are those of the release
 # itself that use only public items: integration tests, examples, the server, benchmarks and the example
 # crates. Each package of a release loses its library, and depends on that of this checkout instead.
+#
+# usage: compatibility.sh TARGET_DIR [VERSION]    (without a version, all releases)
 set -euo pipefail
 
-mapfile -t releases < <(grep -v '^#' scripts/releases.txt)
+mapfile -t releases < <(grep -v '^#' scripts/releases.txt | grep -e "^${2:+$2 }")
 # What the code of a release has written after its commit, and the start of the digest of all of it.
-later_recordings=(raft-server/tests/recorded/0.1.2-final raft-testkit/tests/replay/altered-core.recording)
-later_digest=5ae0d3f7b7ae68b584276e3cc7bfeec4
-# The tests of raft-server's store, service and daemon use items that were hidden in their release.
+later_recordings=(raft-server/tests/recorded/0.1.{2,3}-final raft-testkit/tests/replay/altered-core.recording)
+later_digest=7900c08174a0a02166f06881c1154348
 crates=(raft-core raft-storage raft-transport-{mem,quic} raft-server raft-server/{node,groups,client} raft-testkit)
 # These keep their libraries.
 programs=(bench bench/groups raft-server/{fixtures,sharded-example,sqlite-example} raft-testkit/{downstream,tcp}-example)
+# From 0.1.3 on. Earlier tests of the store, the service and the daemon use items that were hidden in their release. The
+# command line is the program that uses the crates without tests of their own.
+later_crates=(raft-server/{store,service,daemon,program})
+later_programs=(bench/{core,kit,peers} raft-server/cli scripts/tutorials)
 target_dir="$1"
 workspace="$target_dir/compatibility"
 
 # add_release VERSION COMMIT RECORDING
 add_release() {
     local directory="$workspace/$1" prefix="released-${1//./-}" recording="raft-server/tests/recorded/$3" package name
+    local crates=("${crates[@]}") programs=("${programs[@]}")
+    [[ $1 == 0.1.[012] ]] || { crates+=("${later_crates[@]}") && programs+=("${later_programs[@]}"); }
     if ! git cat-file -e "$2" 2>/dev/null; then
         echo "release $1 (commit $2) is not in this clone: git fetch --unshallow" >&2
         exit 1
@@ -37,6 +44,9 @@ add_release() {
             -e '/^raft-.* = { path/s/path = "[^"]*"/workspace = true/' \
             -e "s|^raft-server-fixtures.*|raft-server-fixtures = { path = \"$directory/raft-server/fixtures\", package = \"$prefix-raft-server-fixtures\" }|" \
             "$manifest"
+        use_released "$manifest" bench-kit "$directory/bench/kit" "$prefix"
+        use_released "$manifest" bench-core "$directory/bench/core" "$prefix"
+        use_released "$manifest" peers-bench "$directory/bench/peers" "$prefix"
         if [[ " ${crates[*]} " == *" $package "* ]]; then
             rm -f "$directory/$package"/{src/lib.rs,build.rs}
             sed -i "/^\[dependencies\]/a $name.workspace = true" "$manifest"
@@ -48,6 +58,14 @@ add_release() {
     done
 }
 
+# use_released MANIFEST NAME DIRECTORY PREFIX
+# A library that is not published may change, so a release depends on its own copy.
+use_released() {
+    local source="path = \"$3\", package = \"$4-$2\""
+    sed -i -e "s|^$2\.workspace = true|$2 = { $source }|" -e "/^$2 = /s|workspace = true|$source|" "$1"
+}
+
+[ "${#releases[@]}" != 0 ] || { echo "scripts/releases.txt has no release ${2:-}" >&2 && exit 2; }
 found=$(find "${later_recordings[@]}" -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum)
 if [[ $found != "$later_digest"* ]]; then
     echo "a recording was changed: restore ${later_recordings[*]} from the commit that added it" >&2
