@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
 use raft_core::ports::PeerAddress;
 use raft_core::{GroupId, Membership, NodeId};
-use raft_server_groups::{GroupHost, GroupHostBuilder, Start};
+use raft_server_groups::{GroupHost, Start};
 use raft_server_node::typed::{InMemory, TypedMachine, decode, encode};
 use raft_server_node::{Consistency, NodeHandle};
 use raft_server_protocol::certificates::node_files;
@@ -41,16 +41,6 @@ pub(crate) struct Write {
 
 #[derive(Default, Serialize, Deserialize)]
 struct List(Vec<u64>);
-
-/// Release 0.1.2 lacks this method. A builder that has it ignores the trait.
-#[allow(dead_code, reason = "only the build with that release calls it")]
-trait AllowRollback: Sized {
-    fn allow_rollback(self, _allows: bool) -> Self {
-        self
-    }
-}
-
-impl AllowRollback for GroupHostBuilder {}
 
 /// `mode` is `create`, `reversible` or `final`.
 pub(crate) fn run(directory: &Path, ip: IpAddr, node: u16, mode: &str) -> anyhow::Result<()> {
