@@ -37,7 +37,7 @@ COMMON_TARGETS := demo test check install build package book bench chaos accepta
 DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
 
 .DEFAULT_GOAL := help
-.PHONY: book deny advisories minimum-rust macos semver release-checks
+.PHONY: api api-lists python book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses
@@ -54,6 +54,9 @@ prerequisites:
 
 release-prerequisites:
 	@scripts/prerequisites.sh release
+
+python:
+	@bash -c 'source scripts/debian.sh && { command -v python3 >/dev/null || install_packages python3; }'
 
 # Its package alone: with the whole workspace it would get the features that tests turn on.
 release-server: release-prerequisites
@@ -95,7 +98,7 @@ demo: debug-build ## Start three nodes, kill the leader, show that no write is l
 test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word those with a word in their name
 	@scripts/test.sh "$(TARGET_DIR)" "$(CRATE)" "$(TEST)"
 
-check: fmt tidy lint clippy docs no-std features outside deny instructions ## Check format, lints, documentation, features, licences and the cost of a commit
+check: fmt tidy lint clippy docs api-lists no-std features outside deny instructions ## Check format, lints, documentation, API lists, features, licences and the cost of a commit
 
 book: scenario-docs ## Build the manual as a searchable book, in book/ of the target directory
 	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && scripts/book.py "$$@"' \
@@ -112,6 +115,12 @@ clippy: prerequisites
 
 docs: prerequisites
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --lib --no-deps
+
+api: prerequisites python ## Rewrite the lists of the public API in api/
+	@scripts/api/listing.py "$(TARGET_DIR)" write
+
+api-lists: prerequisites python
+	@scripts/api/listing.py "$(TARGET_DIR)" check
 
 tidy: ## Check the rules of the repository: links, layout, terms, manifests; takes seconds
 	$(CARGO) test --quiet -p tidy
@@ -131,8 +140,8 @@ no-std:
 features:
 	@scripts/features.sh
 
-compatibility: prerequisites ## Compile the programs of each release with the crates as they are
-	@scripts/compatibility.sh "$(TARGET_DIR)"
+compatibility: prerequisites ## Compile the programs of each release, or with ONLY=VERSION of one, with the crates as they are
+	@scripts/compatibility.sh "$(TARGET_DIR)" $(ONLY)
 
 release-checks: minimum-rust macos semver ## Check the minimum Rust version, macOS, and the API against the last release
 
@@ -171,7 +180,7 @@ bench-groups: ## Measure hosts of thousands of groups, and dragonboat beside the
 		bash "$(TARGET_DIR)" || echo "dragonboat-host was not built: the row dragonboat needs it, and Go to build it" >&2
 	"$(TARGET_DIR)/release/bench-groups" $(BENCH_ARGS)
 
-upgrade-groups: prerequisites ## Upgrade hosts of many groups from the last release under load, and roll them back
+upgrade-groups: prerequisites ## Upgrade hosts of many groups, and hosts of shards, from the last release under load, and roll them back
 	@scripts/upgrade_groups.sh "$(TARGET_DIR)"
 
 bench-core-peers: benchmarks ## Measure raft-core and raft-rs side by side, in alternating turns

@@ -47,7 +47,7 @@ case "$2" in
     semver)
         find_tool "$target_dir" cargo-semver-checks
         use_quick_builds
-        scripts/semver.py "$target_dir/semver"
+        scripts/api/semver.py "$target_dir/semver"
         ;;
     *) echo "there is no check \`$2\`: choose from deny, advisories, minimum-rust, macos and semver" >&2 && exit 2 ;;
 esac

@@ -16,11 +16,10 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-Json = dict[str, Any]
-ROOT = Path(__file__).resolve().parent.parent
-RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items -Awarnings"
+sys.dont_write_bytecode = True
+from crates import ROOT, Crates, Json, items_of
+
 # The old paths are checked in place of these lints.
 PATH_LINTS = re.compile(
     r"(declarative_macro|enum|function|module|pub_module_level_const|pub_static|struct|trait)_missing"
@@ -29,23 +28,11 @@ PATH_LINTS = re.compile(
 PERMITTED = re.compile(r"^  field Settings\.\w+ in raft-server/operations/src/config/settings\.rs.*$", re.MULTILINE)
 
 
-class Api:
-    """The published crates of a workspace, as rustdoc describes them."""
+class Api(Crates):
+    """The public paths of the crates."""
 
     def __init__(self, workspace: Path, target: Path) -> None:
-        manifest = f"--manifest-path={workspace / 'Cargo.toml'}"
-        metadata = json.loads(
-            subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1", manifest])
-        )
-        self.packages: dict[str, Json] = {it["name"]: it for it in metadata["packages"] if it["publish"] is None}
-        subprocess.run(
-            ["cargo", "doc", "--locked", "--no-deps", "--lib", "--all-features", manifest, f"--target-dir={target}"]
-            + [f"--package={name}" for name in self.packages],
-            env=os.environ | {"RUSTC_BOOTSTRAP": "1", "RUSTDOCFLAGS": RUSTDOC_FLAGS},
-            check=True,
-        )
-        self.files = {name: target / "doc" / f"{name.replace('-', '_')}.json" for name in self.packages}
-        self.crates: dict[str, Json] = {file.stem: json.loads(file.read_text()) for file in self.files.values()}
+        super().__init__(workspace, target)
         self.definitions = {
             (summary["kind"], *summary["path"]): (crate, crate["index"][id])
             for crate in self.crates.values()
@@ -67,11 +54,11 @@ class Api:
         return found
 
     def walk(self, path: str, crate: Json, module: Json) -> Iterator[tuple[str, set[str]]]:
-        for item in public_items(crate, module["inner"].get("module", {}).get("items", [])):
+        for item in items_of(crate, module["inner"].get("module", {}).get("items", [])):
             use = item["inner"].get("use")
             name = use["name"] if use else item["name"]
             found = self.definition(crate, use["id"]) if use else (crate, item)
-            if not name or (found and is_hidden(found[1])):
+            if not name:
                 continue
             if not (use and use["is_glob"]):
                 yield f"{path}::{name}", set(members(*found)) if found else set()
@@ -86,25 +73,16 @@ class Api:
         return self.definitions.get((summary["kind"], *summary["path"])) if summary else None
 
 
-def is_hidden(item: Json) -> bool:
-    return "doc(hidden)" in json.dumps(item["attrs"])
-
-
-def public_items(crate: Json, ids: list[int], visibility: str = "public") -> list[Json]:
-    items = [crate["index"][str(id)] for id in ids if str(id) in crate["index"]]
-    return [item for item in items if item["visibility"] == visibility and not is_hidden(item)]
-
-
 def members(crate: Json, item: Json) -> Iterator[str]:
     """The names of the fields, variants, methods and constants of an item, and of the traits that it implements."""
     ((kind, inner),) = item["inner"].items()
     if kind not in ("struct", "enum", "trait"):
         return
     fields = inner["kind"]["plain"]["fields"] if kind == "struct" and "plain" in inner["kind"] else []
-    found = public_items(crate, fields) + public_items(crate, inner.get("variants", inner.get("items", [])), "default")
-    for block in (it["inner"]["impl"] for it in public_items(crate, inner.get("impls", []), "default")):
+    found = items_of(crate, fields) + items_of(crate, inner.get("variants", inner.get("items", [])), "default")
+    for block in (it["inner"]["impl"] for it in items_of(crate, inner.get("impls", []), "default")):
         if not block["trait"]:
-            found += public_items(crate, block["items"])
+            found += items_of(crate, block["items"])
         elif not block["is_negative"] and not block["blanket_impl"] and is_foreign(crate, block["trait"]):
             yield "impl " + block["trait"]["path"].split("::")[-1]
     yield from (member["name"] for member in found)
@@ -159,10 +137,6 @@ def main() -> None:
         sys.exit(f"release {version} (commit {commit}) is not in this clone: git fetch --unshallow")
     (work / commit).mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "--extract", "--directory", work / commit], input=archive.stdout, check=True)
-    if version == "0.1.2":
-        # Two statements of this release need a later Rust than the minimum that it states.
-        file = work / commit / "raft-server/cli/src/cert/renew.rs"
-        file.write_text(file.read_text().replace("= format_args!(", "= format!("))
     # In one target directory, cargo would confuse two crates with the same name and version.
     old = Api(work / commit, work / commit / "target")
     new = Api(ROOT, Path(os.environ["CARGO_TARGET_DIR"]))
