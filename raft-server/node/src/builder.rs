@@ -376,7 +376,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Passes the driver of a [hosted](Self::hosted) node to a worker, in place of a task. It may change in any release.
+    /// Passes the driver of a [hosted](Self::hosted) node to a worker, in place of a task.
     #[must_use]
     pub fn worker(mut self, adopt: impl FnOnce(HostedDriver) + Send + 'static) -> Self {
         self.worker = Some(Box::new(adopt));

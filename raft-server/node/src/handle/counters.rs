@@ -7,7 +7,7 @@ use super::node_handle::NodeHandle;
 use crate::observation::counters::{Counters, NodeCounters};
 use crate::observation::histogram::DurationHistogram;
 
-/// Sums the counters of a changing set of nodes, for `raft-server-groups`. It may change in any release.
+/// Sums the counters of a changing set of nodes, for `raft-server-groups`.
 #[derive(Debug, Default)]
 pub struct CounterSums {
     /// The nodes of the last sum, by the address of their counters.

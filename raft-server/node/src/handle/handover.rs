@@ -36,7 +36,7 @@ impl NodeHandle {
         self.transfer_to_healthiest().await
     }
 
-    /// The transfers of [`hand_over`](Self::hand_over), for `raft-server-groups`. It may change in any release.
+    /// The transfers of [`hand_over`](Self::hand_over), for `raft-server-groups`.
     #[doc(hidden)]
     pub async fn transfer_to_healthiest(&self) -> Result<(), TransferError> {
         // A candidate may be the target of a transfer, and is about to lead.

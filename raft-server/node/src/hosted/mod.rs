@@ -1,4 +1,4 @@
-//! What `raft-server-groups` puts in place of the parts that a single node owns. It may change in any release.
+//! What `raft-server-groups` puts in place of the parts that a single node owns.
 
 mod child;
 mod log;
