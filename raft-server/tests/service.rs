@@ -283,3 +283,28 @@ async fn witness_opens_no_state_machine_and_its_clients_reach_the_full_member() 
     refused(web.client().recording(&site.address(), now).await, "lacks the right");
     ops.client().recording(&site.address(), now).await.unwrap();
 }
+
+#[tokio::test]
+async fn task_that_fails_or_panics_is_a_problem_of_a_node_that_keeps_serving() {
+    let site = Site::new();
+    let service = service()
+        .task(async |_| Ok(()))
+        .task(async |_| Err("the port is in use".into()))
+        .task(async |_| panic!("a bug"));
+    let running = site.start(service, "").await;
+    let sum = site.client::<Sum>("web");
+    assert_eq!(sum.propose(&Command::Add(1)).await.unwrap(), 1);
+    let problem = sum.client().status_of(&site.address()).await.unwrap().problem.unwrap();
+    assert!(problem.starts_with("task "), "{problem}");
+    let explanation = running.node.explain().await.to_string();
+    for part in [
+        "task 2 of the program has failed",
+        "in use",
+        "task 3 of the program has panicked",
+        "a bug",
+    ] {
+        assert!(explanation.contains(part), "{explanation}");
+    }
+    let problems = running.node.problems().await;
+    assert!(problems.len() == 2 && problems.iter().all(|it| !it.kind.fails_readiness()));
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft_core::NodeId;
 use raft_server_protocol::wire::{Call, HostCall, LogLevelChange, LogLevelReport, Reply};
 
 use crate::error::Error;
@@ -16,6 +17,17 @@ impl Client {
     /// When the node does not respond in time, or runs release 0.1.0.
     pub async fn overview(&self, endpoint: &str) -> Result<String, Error> {
         let reply = self.caller.reply_at(endpoint, &Call::Overview).await?;
+        let Reply::Overview(document) = reply else { return Err(other_reply(&reply)) };
+        Ok(document)
+    }
+
+    /// Asks the node at an address whether a member may be stopped now. The result is a JSON document with `node`, `answer`
+    /// (`yes`, `no` or `cannot_tell`) and `reason`.
+    ///
+    /// # Errors
+    /// When the node does not respond in time, or runs release 0.1.3 or an earlier one.
+    pub async fn may_stop(&self, endpoint: &str, node: NodeId) -> Result<String, Error> {
+        let reply = self.caller.reply_at(endpoint, &Call::MayStop(node)).await?;
         let Reply::Overview(document) = reply else { return Err(other_reply(&reply)) };
         Ok(document)
     }

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Prng, Settings};
-use raft_server_node::hosted::SnapshotPermits;
+use raft_server_node::hosted::{SnapshotPermits, Vitals};
 use raft_server_node::{
-    CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, SnapshotOptions, StopReason,
+    CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, Problem, ProblemKind,
+    SnapshotOptions, StopReason,
 };
 use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
@@ -70,6 +71,8 @@ pub(crate) struct Operating {
     pub(crate) sums: tokio::sync::Mutex<CounterSums>,
     /// Held during a decommission.
     pub(crate) decommission: tokio::sync::Mutex<()>,
+    /// Held while the groups are asked whether the host may be stopped.
+    pub(crate) stop_question: tokio::sync::Mutex<()>,
     pub(crate) collects_removed: bool,
 }
 
@@ -107,15 +110,28 @@ impl Parts {
     }
 
     pub(crate) fn explain(&self) -> HostExplanation {
-        let groups = self.registry.all();
-        let status = self.status_of(&groups);
+        let (groups, unasked) = (self.registry.all(), Vitals::default());
+        let members = groups.iter().filter_map(|(group, phase)| Some((*group, phase.handle()?)));
+        let problems = members.flat_map(|(group, member)| {
+            member.problems_with(&unasked).into_iter().map(move |problem| (group, problem))
+        });
+        self.explain_with(&groups, problems)
+    }
+
+    pub(crate) fn explain_with(
+        &self,
+        groups: &[(GroupId, Phase)],
+        problems: impl Iterator<Item = (GroupId, Problem)>,
+    ) -> HostExplanation {
+        let status = self.status_of(groups);
         let stopped =
             self.stopped.borrow().as_ref().map(|reason| Finding::Stopped(describe(reason)));
         let findings = match stopped {
             Some(stopped) => vec![stopped],
             None => [
                 self.findings_of_host(&status),
-                findings_of_groups(&groups, &status, self.is_recovering()),
+                findings_of_groups(groups, &status, self.is_recovering()),
+                findings_of_problems(problems),
             ]
             .concat(),
         };
@@ -235,4 +251,22 @@ fn findings_of_groups(
     });
     let findings = stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused);
     findings.chain(conflicts).chain(snapshots.take(Finding::GROUPS_MAX)).collect()
+}
+
+/// The most urgent problems of members, without the kinds that the host finds once for all its groups.
+fn findings_of_problems(problems: impl Iterator<Item = (GroupId, Problem)>) -> Vec<Finding> {
+    use ProblemKind::{
+        CatchingUp, Conflict, DiskStalled, Excluded, LeaderSilent, LowOnSpace, NoLeader,
+        NotAdmitted, SnapshotRefused, Stopped, VoterUnconnected,
+    };
+    let is_of_host = |kind| {
+        matches!(
+            kind,
+            Stopped | SnapshotRefused | Excluded | NotAdmitted | LowOnSpace | DiskStalled
+        ) || matches!(kind, NoLeader | LeaderSilent | CatchingUp | Conflict | VoterUnconnected)
+    };
+    let mut problems = Vec::from_iter(problems.filter(|(_, it)| !is_of_host(it.kind)));
+    problems.sort_by_key(|(_, it)| it.kind);
+    let first = problems.into_iter().take(Finding::GROUPS_MAX);
+    first.map(|(group, problem)| Finding::GroupProblem(group, problem)).collect()
 }

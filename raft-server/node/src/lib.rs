@@ -74,6 +74,7 @@ mod builder;
 mod capture;
 mod clock;
 mod consistency;
+mod diagnosis;
 mod disk_budget;
 mod driver;
 mod encoding;
@@ -149,7 +150,9 @@ pub use observation::histogram::{
     DURATION_BUCKETS, DurationHistogram, DurationRecorder, LONG_DURATION_BUCKETS, LongDurations,
 };
 pub use observation::peer_refusals::RefusedBy;
+pub use observation::problem::{Problem, ProblemKind};
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
+pub use observation::stop_verdict::{StopAnswer, StopVerdict};
 pub use observation::transfers::{TransferDirection, TransferProgress};
 #[cfg(feature = "quic")]
 pub use quic_options::QuicOptions;

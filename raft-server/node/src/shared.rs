@@ -31,6 +31,7 @@ use crate::observation::explanation::HostInsight;
 use crate::observation::health::Health;
 use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::observation::status::Leadership;
+use crate::observation::vitals::{CoreView, Vitals};
 use crate::peers::in_force::PublishedMembership;
 use crate::prefetch::prefetch;
 use crate::published::Published;
@@ -101,6 +102,12 @@ pub(crate) struct PublishedStatus {
     pub(crate) leader_in_contact: Option<NodeId>,
     pub(crate) heartbeat_rounds: Option<(Round, Round)>,
     pub(crate) full_copies: Option<usize>,
+    /// The last membership that is known to be committed.
+    pub(crate) committed: Arc<Membership>,
+    /// The voters that run on a new disk, and are not replaced yet.
+    wiped: Vec<NodeId>,
+    is_storage_stalled: bool,
+    is_witness: bool,
     pub(crate) at: Instant,
 }
 
@@ -301,12 +308,31 @@ impl PublishedStatus {
             leader_in_contact: core.leader_in_contact(),
             heartbeat_rounds: core.heartbeat_rounds(),
             full_copies: core.full_copies(),
+            committed: Arc::clone(core.committed_membership()),
+            wiped: Vec::new(),
+            is_storage_stalled: core.is_storage_stalled(),
+            is_witness: core.config().is_witness(),
             at: Instant::now(),
         }
     }
 
-    /// Takes the members that have lost their disks out of the full copies. The core takes them for silent.
+    pub(crate) fn vitals(&self) -> Vitals {
+        Vitals::of(&CoreView {
+            raft: &self.raft,
+            explanation: &self.explanation,
+            has_leader_contact: self.leader_in_contact.is_some(),
+            is_storage_stalled: self.is_storage_stalled,
+            is_witness: self.is_witness,
+            wiped: &self.wiped,
+            full_copies: self.full_copies,
+        })
+    }
+
+    /// Notes the voters that have lost their disks, and takes them out of the full copies. The core takes them for silent.
     pub(crate) fn without_wiped(mut self, is_wiped: impl Fn(NodeId) -> bool) -> Self {
+        let members = &self.raft.membership;
+        self.wiped =
+            members.voters.union(&members.outgoing).copied().filter(|&it| is_wiped(it)).collect();
         let Some(counted) = self.full_copies else { return self };
         let findings = &mut self.explanation.findings;
         let is_counted =

@@ -30,6 +30,7 @@ pub(crate) struct MachineState {
     pub(crate) durable: LogIndex,
     /// The next command fails with this error.
     pub(crate) next_error: Option<ApplyError>,
+    pub(crate) capture_fails: bool,
     pub(crate) restore_fails: bool,
     /// It cannot restore captured states, and knows it.
     pub(crate) refuses_states: bool,
@@ -107,6 +108,9 @@ impl StateMachine for Machine {
     /// The commands, one line each.
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
         self.state().long_calls_on.push(thread::current().id());
+        if self.state().capture_fails {
+            return Err(StorageFailure::of("injected capture failure"));
+        }
         let lines: String = self.commands().into_iter().map(|command| command + "\n").collect();
         Ok(Box::new(Bytes::from(lines)))
     }

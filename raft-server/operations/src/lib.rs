@@ -11,6 +11,7 @@ pub mod overview;
 pub mod process;
 pub mod server;
 mod service;
+mod tasks;
 pub mod telemetry;
 pub mod terminal;
 

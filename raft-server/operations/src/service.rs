@@ -25,10 +25,8 @@ use crate::server::{
     self, Directory, Running, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, Storage, Surroundings,
     client_api_failure, open_failure,
 };
+use crate::tasks;
 use crate::terminal::progress::ShownSource;
-
-/// The name by which log filters select this file.
-const TARGET: &str = "raft_server::service";
 
 type Handle<M> = TypedHandle<<M as Versioned>::Requests>;
 type Open<M> = dyn Fn(&Path) -> Result<M, BoxError> + Send + Sync;
@@ -100,7 +98,8 @@ impl<M: Versioned> Service<M> {
         Self { adjust: Arc::new(adjust), ..self }
     }
 
-    /// Runs a task beside each node, until the node shuts down. Its error is logged, and the node continues.
+    /// Runs a task beside each node, until the node shuts down. If it fails or panics, the node continues and stays ready,
+    /// and has that [problem](NodeHandle::problems) until its next start.
     #[must_use]
     pub fn task<F>(
         mut self,
@@ -138,12 +137,12 @@ impl<M: Versioned> Service<M> {
             Ok(((port, machine), address, monitor, Arc::new(observed)))
         });
         let (mut running, (port, machine)) = started.await?;
-        for task in self.tasks {
-            let task =
-                task(Serving { machine: machine.clone(), routes: router(running.watched.clone()) });
-            let log =
-                |error| tracing::error!(target: TARGET, %error, "a task of the program has failed");
-            running.tasks.spawn(async move { task.await.unwrap_or_else(log) });
+        for (number, task) in (1..).zip(self.tasks) {
+            let serving =
+                Serving { machine: machine.clone(), routes: router(running.watched.clone()) };
+            running
+                .tasks
+                .spawn(tasks::watched(&running.node, number, async move { task(serving).await }));
         }
         Ok(running.closing_with(async move { port.shutdown(config.shutdown_grace / 2).await }))
     }
@@ -283,7 +282,7 @@ impl Observed for ObservedNode {
     }
 
     fn metrics(&self) -> WriteMetrics {
-        let differs = self.figures().problem.is_some();
+        let differs = !self.0.divergences().borrow().is_empty();
         let (version, latest) = self.0.machine_versions().unwrap_or_default();
         Box::new(move |page| {
             page.gauge("raft_state_differs", "1 if a peer has another state", differs.into())?;
@@ -297,8 +296,7 @@ impl Observed for ObservedNode {
     }
 
     fn figures(&self) -> MachineFigures {
-        let problem = self.0.divergences().borrow().first().map(ToString::to_string);
-        MachineFigures { problem, reads: Some(self.2.queries()), ..MachineFigures::default() }
+        MachineFigures { reads: Some(self.2.queries()), ..MachineFigures::default() }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The advice of a node, with the commands that its operator has.
 
-use raft_server_node::{Exclusion, HostFinding, HostInsight};
+use raft_server_node::{Exclusion, HostFinding, HostInsight, Problem, ProblemKind};
 use raft_server_protocol::program_name::PROGRAM;
 
 /// Whose commands an operator uses.
@@ -16,6 +16,16 @@ impl HostInsight for Advice {
     fn explain(&self, _findings: &mut Vec<HostFinding>) {}
 
     fn reword(&self, finding: &HostFinding) -> Option<String> {
+        if let HostFinding::Problem(Problem {
+            kind: ProblemKind::WitnessIsLearner,
+            node: Some(node),
+            ..
+        }) = finding
+        {
+            return Some(format!(
+                "this witness does not vote: run `{PROGRAM} members promote {node}`"
+            ));
+        }
         let HostFinding::Excluded(exclusion) = finding else { return None };
         let lost =
             "this member has lost its data, and the cluster waits for the earlier data directory";

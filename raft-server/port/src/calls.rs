@@ -90,6 +90,10 @@ impl<'a, H: CallHandler> Calls<'a, H> {
             {
                 Ok(admin.overview().await)
             } else if let Some(admin) = admin
+                && let Call::MayStop(node) = call
+            {
+                Ok(Box::pin(admin.may_stop(node)).await)
+            } else if let Some(admin) = admin
                 && let Call::LogLevel(change) = call
             {
                 let permit = |change| Ok((handler.permit("change the level of the log")?, change));

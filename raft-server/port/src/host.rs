@@ -134,7 +134,7 @@ impl CallHandler for Client<'_> {
     ) -> Result<Option<Reply>, ConnectionError> {
         let Ok(host) = self.host() else { return Ok(self.host().err()) };
         Ok(Some(if let Call::Host(call) = call {
-            let only_reads = matches!(call, HostCall::Groups { .. });
+            let only_reads = matches!(call, HostCall::Groups { .. } | HostCall::MayStop);
             match self.permit("operate the host") {
                 Err(denied) if !only_reads => denied,
                 Ok(_) | Err(_) => host.call(call).await,

@@ -3,6 +3,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
+use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -112,8 +113,12 @@ impl Site {
         .await;
     }
 
-    /// Runs a command with host 1 as its only endpoint.
     async fn run(&self, holder: NodeId, line: &str) -> Result<(), String> {
+        self.exit(holder, line).await.map(drop)
+    }
+
+    /// Runs a command with host 1 as its only endpoint.
+    async fn exit(&self, holder: NodeId, line: &str) -> Result<ExitCode, String> {
         static ONE_COMMAND: Mutex<()> = Mutex::new(());
         let (files, endpoint) = (node_files(&self.directory, holder), self.ports[0].address());
         let line = format!("test {line} --timeout 60 --endpoints {endpoint}");
@@ -122,7 +127,7 @@ impl Site {
         let cli = Cli::try_parse_from(line.split(' ').map(str::to_owned).chain(flags)).unwrap();
         let run = move || {
             let _alone = ONE_COMMAND.lock();
-            cli.operations.run().map(drop).map_err(|failure| format!("{failure:?}"))
+            cli.operations.run().map_err(|failure| format!("{failure:?}"))
         };
         tokio::task::spawn_blocking(run).await.unwrap()
     }
@@ -289,4 +294,22 @@ async fn pages_escape_text_of_the_program_and_refuse_other_names() {
     assert_eq!(site.get_as("other.example", "/livez").await, "ok\n");
     site.host(1).shutdown().await;
     site.page_with("/livez", "the host has stopped").await;
+}
+
+#[tokio::test]
+async fn host_may_be_stopped_only_if_none_of_its_groups_needs_it() {
+    let site = Site::new(3).await;
+    site.create(&[1, 2, 3], 0..3).await;
+    site.create(&[1, 2], 3..4).await;
+    for (line, code) in [
+        ("may-stop 3", 0),
+        ("may-stop 2", 3),
+        ("may-stop 2 --group 0", 0),
+        ("may-stop 2 --group 3", 3),
+        ("may-stop 7", 4),
+    ] {
+        let expected = Ok(ExitCode::from(code));
+        until(async || site.exit(GUEST, line).await, |it| *it == expected).await.unwrap();
+    }
+    site.page_with("/v1/may-stop", r#""answer":"no","reason":"in group 3"#).await;
 }

@@ -130,6 +130,7 @@ fn backup_and_recording_need_the_role_root_and_status_needs_a_user() {
     for command in ["status", "explain", "backup", "record save"] {
         until(&members, &format!("{root} {command}"), 0, "");
     }
+    until(&members, &format!("{root} may-stop 1"), 3, "needs 1 of 1 voters");
 }
 
 #[test]

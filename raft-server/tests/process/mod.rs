@@ -25,6 +25,7 @@ mod log_in_files;
 mod log_level;
 mod lost_disks;
 mod manual_pages;
+mod may_stop;
 mod membership;
 mod mistaken_changes;
 mod namespace;

@@ -39,6 +39,8 @@ const WAITS: &[(&str, &str)] = &[
     ),
     ("raft-server/node/tests/histories.rs", "its time is virtual"),
     ("raft-server/node/tests/managed.rs", "its time is virtual"),
+    ("raft-server/node/tests/may_stop.rs", "its time is virtual"),
+    ("raft-server/node/tests/problems.rs", "its time is virtual"),
     ("raft-server/node/tests/removals.rs", "its time is virtual"),
     ("raft-server/node/tests/site.rs", "its time is virtual"),
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),

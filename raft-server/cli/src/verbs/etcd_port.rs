@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use raft_core::NodeId;
 use raft_server_client::{Error, SnapshotTransport};
 use raft_server_etcd_client::methods::{AUTHENTICATE, Method};
 use raft_server_etcd_client::{Code, Connection, Error as CallError};
@@ -23,6 +24,7 @@ type BytesMethod = Method<Vec<u8>, Vec<u8>>;
 
 const REQUEST: &BytesMethod = &Method::new("/raftserver.Admin/Request");
 const OVERVIEW: &BytesMethod = &Method::new("/raftserver.Admin/Overview");
+const MAY_STOP: &BytesMethod = &Method::new("/raftserver.Admin/MayStop");
 const RECORDING: &BytesMethod = &Method::new("/raftserver.Admin/Recording");
 
 /// The time limits of a request and of one that waits for a disk, as at the native port.
@@ -239,6 +241,13 @@ impl EtcdAdmin for EtcdPorts {
 
     fn overview<'a>(&'a self, url: &'a str) -> Pending<'a, Vec<u8>> {
         Box::pin(self.call(url, OVERVIEW, Vec::new(), self.timeout.unwrap_or(TIME_MAX)))
+    }
+
+    fn may_stop<'a>(&'a self, url: &'a str, node: NodeId) -> Pending<'a, Vec<u8>> {
+        Box::pin(async move {
+            let request = write_message(&node).map_err(malformed)?;
+            self.call(url, MAY_STOP, request, self.timeout.unwrap_or(TIME_MAX)).await
+        })
     }
 
     fn recording<'a>(&'a self, url: &'a str, moment: RecordedMoment) -> Pending<'a, Vec<u8>> {

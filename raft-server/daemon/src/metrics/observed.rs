@@ -30,16 +30,12 @@ impl Observed for ObservedStore {
         let StoreFigures { size_bytes, used_bytes, keys, revision, compact_revision, .. } = store;
         let (revision, compact_revision) = (revision.get(), compact_revision.get());
         MachineFigures {
-            problem: self.0.quota_problem(),
+            problem: None,
             reads: Some(reads),
             store: Some(Store { size_bytes, used_bytes, keys, revision, compact_revision }),
             services: Some(Services { leases, watches, slow_watches }),
             settings: status.retention,
         }
-    }
-
-    fn wrong_state(&self) -> Option<String> {
-        self.0.state_problem()
     }
 
     fn overview_of(&self, member: NodeId) -> BoxFuture<'_, Result<Bytes, String>> {

@@ -121,8 +121,16 @@ impl Transport for Link {
 
     fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
         let mut unconnected = self.transport.unconnected_peers();
-        let state = self.slot.state();
-        unconnected.retain(|(node, _)| state.peers.iter().any(|peer| peer.node == *node));
+        let peers = Vec::from_iter(self.slot.state().peers.iter().map(|peer| peer.node));
+        unconnected.retain(|(node, _)| peers.contains(node));
+        // A sleeping member notices no silence, and a host may be silent on an open connection.
+        for peer in peers {
+            if unconnected.iter().all(|(node, _)| *node != peer)
+                && !self.watcher.with(|watch| watch.is_connected(peer))
+            {
+                unconnected.push((peer, None));
+            }
+        }
         unconnected
     }
 

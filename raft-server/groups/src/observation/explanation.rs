@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use raft_core::{GroupId, Incarnation, NodeId, ReadableBytes};
-use raft_server_node::RefusedSnapshot;
+use raft_server_node::{Problem, RefusedSnapshot};
 
 use super::status::HostStatus;
 
@@ -88,6 +88,8 @@ pub enum Finding {
         /// shard names this host but has no leader.
         own: Option<GroupId>,
     },
+    /// The member of this group has a problem that is none of the above.
+    GroupProblem(GroupId, Problem),
 }
 
 impl Finding {
@@ -139,6 +141,7 @@ impl fmt::Display for Finding {
                 write!(f, "the connection to host {peer} fails: {error}")
             }
             Self::SnapshotRefused(group, refused) => write!(f, "in group {group} {refused}"),
+            Self::GroupProblem(group, problem) => write!(f, "in group {group}, {problem}"),
             Self::LowOnSpace { free_bytes, reserve_bytes } => write!(
                 f,
                 "the disk has {} free and its reserve is {}, so commands are refused: add space, compact logs, or destroy or move groups",

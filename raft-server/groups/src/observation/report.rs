@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::{GroupId, LogIndex, NodeId};
-use raft_server_node::{Health, Leadership, NodeCounters};
+use raft_server_node::{Health, Leadership, NodeCounters, Problem};
 
+use super::explanation::HostExplanation;
 use super::status::HostStatus;
 
 /// The result of [`GroupHost::report`](crate::GroupHost::report).
@@ -21,6 +22,8 @@ pub struct HostReport {
     pub peers: BTreeMap<NodeId, bool>,
     /// Whether the disk has less free space than its reserve.
     pub is_low_on_space: bool,
+    /// As [`GroupHost::explain`](crate::GroupHost::explain), with the problems that only the drivers of the groups know.
+    pub explanation: HostExplanation,
     /// All groups of the host, ascending.
     pub groups: Vec<GroupReport>,
 }
@@ -69,8 +72,11 @@ pub struct MemberReport {
     pub follower_lag_entries: Option<u64>,
     /// Whether it is a witness.
     pub is_witness: bool,
-    /// At a leader of a group with a witness: its [full copies](raft_core::Node::full_copies).
+    /// At a leader of a group with a witness: its [full copies](raft_core::Node::full_copies), without the members that have
+    /// lost their disks.
     pub full_copies: Option<usize>,
+    /// Its [problems](raft_server_node::NodeHandle::own_problems), the most urgent first.
+    pub problems: Vec<Problem>,
 }
 
 impl HostReport {

@@ -3,7 +3,8 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_core::{LogIndex, Node};
+use raft_core::{LogIndex, Status};
+use raft_server_node::hosted::Vitals;
 use tokio::sync::oneshot;
 
 use crate::unpoisoned::lock;
@@ -23,25 +24,31 @@ struct State {
     waiting: Option<oneshot::Sender<()>>,
 }
 
-/// The fields of a [`MemberReport`](crate::MemberReport) that only the core knows.
-#[derive(Clone, Copy, Debug, Default)]
+/// The fields of a [`MemberReport`](crate::MemberReport) that only the driver knows.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Sample {
     pub(crate) commit_index: LogIndex,
     pub(crate) log_bytes: u64,
     pub(crate) apply_lag_entries: u64,
     pub(crate) follower_lag_entries: Option<u64>,
-    pub(crate) full_copies: Option<usize>,
+    pub(crate) vitals: Vitals,
 }
 
 impl Sampler {
     /// Must end every cycle that has changed the core, or that the doorbell has caused.
-    pub(crate) fn on_cycle(&self, core: &Node) {
-        if !self.is_requested.load(Ordering::Acquire) {
-            return self.is_current.store(false, Ordering::Release);
-        }
+    pub(crate) fn on_cycle(&self) {
+        self.is_current.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn is_requested(&self) -> bool {
+        self.is_requested.load(Ordering::Acquire)
+    }
+
+    /// Comes after [`on_cycle`](Self::on_cycle).
+    pub(crate) fn take(&self, status: &Status, vitals: Vitals) {
         let mut state = lock(&self.state);
         let state = state.get_or_insert_default();
-        state.sample = Sample::of(core);
+        state.sample = Sample::of(status, vitals);
         self.is_requested.store(false, Ordering::Release);
         self.is_current.store(true, Ordering::Release);
         if let Some(waiting) = state.waiting.take() {
@@ -62,19 +69,18 @@ impl Sampler {
     }
 
     pub(crate) fn last(&self) -> Sample {
-        lock(&self.state).as_ref().map(|state| state.sample).unwrap_or_default()
+        lock(&self.state).as_ref().map(|state| state.sample.clone()).unwrap_or_default()
     }
 }
 
 impl Sample {
-    fn of(core: &Node) -> Self {
-        let status = core.status();
+    fn of(status: &Status, vitals: Vitals) -> Self {
         let lag = |ahead: LogIndex, behind: LogIndex| ahead.get().saturating_sub(behind.get());
         let followers = status.progress.values().filter(|it| !it.is_removed);
         Self {
             commit_index: status.commit_index,
             log_bytes: status.log_bytes,
-            full_copies: core.full_copies(),
+            vitals,
             apply_lag_entries: lag(status.commit_index_seen, status.applied_index),
             follower_lag_entries: followers
                 .map(|it| lag(status.last_log.index, it.match_index))

@@ -2,6 +2,7 @@
 
 mod decommission;
 mod drain;
+mod may_stop;
 mod report;
 mod unfinished;
 

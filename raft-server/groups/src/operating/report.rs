@@ -35,7 +35,12 @@ impl GroupHost {
         let mut counters = sums.with(all.iter().filter_map(|(_, phase)| phase.handle()));
         counters.certificate_expiry =
             parts.watcher.wires.transport.get().and_then(|it| it.certificate_expiry());
+        let problems =
+            groups.iter().filter_map(|it| Some((it.group, &it.member.as_ref()?.problems)));
+        let problems =
+            problems.flat_map(|(group, all)| all.iter().map(move |it| (group, it.clone())));
         HostReport {
+            explanation: parts.explain_with(&all, problems),
             status: parts.status_of(&all),
             counters,
             peers: parts.watcher.with(|watch| {
@@ -85,6 +90,7 @@ async fn member_report(
         apply_lag_entries: sample.apply_lag_entries,
         follower_lag_entries: sample.follower_lag_entries,
         is_witness: handle.is_witness(),
-        full_copies: sample.full_copies,
+        full_copies: sample.vitals.full_copies(),
+        problems: handle.problems_with(&sample.vitals),
     })
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use raft_core::{GroupId, Input, Node, NodeId, RoleKind, Timestamp};
 use raft_server_node::Removal;
-use raft_server_node::hosted::{Doorbell, Schedule, SpaceLevel, Turn};
+use raft_server_node::hosted::{Doorbell, Schedule, SpaceLevel, Turn, Vitals};
 use tokio::time::Instant;
 
 use super::budget::Share;
@@ -112,6 +112,14 @@ impl Schedule for GroupSchedule {
             self.scheduler.budget.settle(&mut self.share, core, is_asleep);
         }
         input
+    }
+
+    fn wants_vitals(&self) -> bool {
+        self.slot.sampler.is_requested()
+    }
+
+    fn on_vitals(&mut self, status: &raft_core::Status, vitals: Vitals) {
+        self.slot.sampler.take(status, vitals);
     }
 
     fn prefetch(&self) {
@@ -423,7 +431,7 @@ impl GroupSchedule {
     }
 
     fn publish(&mut self, core: &Node) {
-        self.slot.sampler.on_cycle(core);
+        self.slot.sampler.on_cycle();
         // The slot keeps it, so that no other one gets its address.
         let membership = Arc::as_ptr(core.membership()).addr();
         if mem::replace(&mut self.membership, membership) != membership {

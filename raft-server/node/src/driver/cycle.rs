@@ -39,7 +39,7 @@ use crate::observation::event_log::EventLog;
 use crate::observation::status::Leadership;
 use crate::panic_message::panic_message;
 use crate::peers::peer_set::PeerSet;
-use crate::shared::{PublishedStatus, Shared, StopGuard};
+use crate::shared::{Shared, StopGuard};
 use crate::threads::Threads;
 use crate::threads::log_reader::ReadTask;
 
@@ -218,6 +218,7 @@ impl Driver {
         } else if self.core.applied_index() != applied {
             self.shared.publish_progress(&self.core);
         }
+        self.send_vitals();
         self.incidents.on_cycle(self.now, &mut self.core, &self.shared, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
@@ -406,11 +407,9 @@ impl Driver {
         self.snapshots.finish_cycle();
         self.peers.observe(&self.core, self.leader_in_contact(), self.now);
         if !arrivals.status_requests.is_empty() {
-            // The time of a sleep would look like a loss of contact.
-            let now = if self.is_resting() { Timestamp(0) } else { self.now };
-            let status = PublishedStatus::of(&self.core, now);
-            self.shared.publish_status(status.without_wiped(|it| self.life.knows_as_wiped(it)));
+            self.shared.publish_status(self.status_now());
         }
+        self.send_evidence(arrivals);
         for waiting in arrivals.status_requests.drain(..).chain(self.taken_commands.drain(..)) {
             let _ = waiting.send(());
         }

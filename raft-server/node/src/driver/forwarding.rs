@@ -76,34 +76,7 @@ impl Forwarding {
         transport: &dyn Transport,
     ) {
         self.is_draining |= arrivals.shutdown;
-        let mut passed = Vec::new();
-        for (from, payload) in mem::take(&mut arrivals.host_messages) {
-            match HostMessage::decode(&payload) {
-                Ok(HostMessage::Request { id, term, incarnation, request }) => {
-                    let origin = Origin::Peer(from, id);
-                    match self.refusal(core, from, incarnation, term) {
-                        Some(refusal) if request != LeaderRequest::Ping => {
-                            origin.respond(LeaderResponse::Refused(refusal), transport)
-                        }
-                        Some(_) | None => self.serve(request, origin, arrivals, transport),
-                    }
-                }
-                Ok(HostMessage::Response { id, response }) => {
-                    self.guard.on_response((from, id), &response, core);
-                    passed.extend(self.on_response((from, id), response, (core, now)));
-                }
-                Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
-                Ok(HostMessage::Digests(digests)) => arrivals.peer_digests.push((from, digests)),
-                Ok(HostMessage::Files(message)) => arrivals.files_messages.push((from, message)),
-                Ok(HostMessage::Health(message)) => arrivals.health_messages.push((from, message)),
-                Err(Some(id)) => {
-                    Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
-                }
-                Err(None) => {
-                    tracing::debug!(target: TARGET, %from, "a host message of an unknown kind is dropped")
-                }
-            }
-        }
+        let mut passed = self.take_messages(arrivals, now, core, transport);
         for queued in mem::take(&mut arrivals.leader_requests) {
             self.route(queued, arrivals, core, transport);
         }
@@ -159,6 +132,62 @@ impl Forwarding {
                 Err(TryRecvError::Empty) => self.served.push((origin, served)),
             }
         }
+    }
+
+    /// Returns the changes that are to be sent again now, in the earlier form.
+    fn take_messages(
+        &mut self,
+        arrivals: &mut Arrivals,
+        now: Timestamp,
+        core: &Node,
+        transport: &dyn Transport,
+    ) -> Vec<Held> {
+        let mut passed = Vec::new();
+        for (from, payload) in mem::take(&mut arrivals.host_messages) {
+            match HostMessage::decode(&payload) {
+                Ok(HostMessage::Request {
+                    id,
+                    request: LeaderRequest::Evidence { of, for_node },
+                    ..
+                }) => {
+                    if of == self.own.node {
+                        arrivals.inquiries.push((for_node, id));
+                    } else if from == for_node {
+                        let _ = transport.send_to_host(of, payload);
+                    }
+                }
+                Ok(HostMessage::Evidence { id, evidence }) => {
+                    self.services.inquiries.complete(from, id, Some(*evidence));
+                }
+                Ok(HostMessage::Request { id, term, incarnation, request }) => {
+                    let origin = Origin::Peer(from, id);
+                    match self.refusal(core, from, incarnation, term) {
+                        Some(refusal) if request != LeaderRequest::Ping => {
+                            origin.respond(LeaderResponse::Refused(refusal), transport)
+                        }
+                        Some(_) | None => self.serve(request, origin, arrivals, transport),
+                    }
+                }
+                Ok(HostMessage::Response { id, response }) => {
+                    if response == LeaderResponse::Unsupported {
+                        self.services.inquiries.complete(from, id, None);
+                    }
+                    self.guard.on_response((from, id), &response, core);
+                    passed.extend(self.on_response((from, id), response, (core, now)));
+                }
+                Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
+                Ok(HostMessage::Digests(digests)) => arrivals.peer_digests.push((from, digests)),
+                Ok(HostMessage::Files(message)) => arrivals.files_messages.push((from, message)),
+                Ok(HostMessage::Health(message)) => arrivals.health_messages.push((from, message)),
+                Err(Some(id)) => {
+                    Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
+                }
+                Err(None) => {
+                    tracing::debug!(target: TARGET, %from, "a host message of an unknown kind is dropped")
+                }
+            }
+        }
+        passed
     }
 
     fn route(
@@ -262,6 +291,8 @@ impl Forwarding {
                 arrivals.membership_changes.push(queued);
                 Served::Change(receiver)
             }
+            // No caller queues it, and `take` serves it for a peer.
+            LeaderRequest::Evidence { .. } => return,
             LeaderRequest::Ping => {
                 return origin.respond(LeaderResponse::Present(self.own.incarnation), transport);
             }

@@ -5,6 +5,7 @@ mod announcements;
 mod connections;
 mod cycle;
 mod digests;
+mod evidence;
 mod files_questions;
 mod forwarded_commands;
 mod forwarding;

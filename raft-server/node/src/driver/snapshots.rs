@@ -258,6 +258,11 @@ impl SnapshotDispatch {
             // The next capture of this group waits behind the other groups.
             self.ticket = None;
         }
+        if let SnapshotReport::Secured(_) | SnapshotReport::Taken(_) | SnapshotReport::Held(_) =
+            report
+        {
+            self.snapshots.iter().for_each(|it| it.last_failure.send(None));
+        }
         match report {
             SnapshotReport::Due => {
                 self.life.on_due();

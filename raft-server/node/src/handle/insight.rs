@@ -1,22 +1,65 @@
-//! What a node waits for, and what happens in it.
+//! What is wrong with a node, what it waits for, and what happens in it.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use raft_core::{Finding, LeaderFinding, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
-use crate::managed::view::ViewState;
+use crate::diagnosis;
 use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
 use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
-use crate::observation::health::Health;
-use crate::observation::transfers::TransferDirection;
+use crate::observation::problem::{Problem, ProblemKind};
+use crate::observation::status::NodeStatus;
+use crate::observation::vitals::Vitals;
+use crate::shared::PublishedStatus;
+
+/// How long a follower waits for what its leader knows of the other voters.
+const LEADER_TIME_MAX: Duration = Duration::from_millis(250);
 
 impl NodeHandle {
+    /// What needs an operator, the most urgent first: the [problems that this node knows](Self::own_problems), and the
+    /// voters that its leader misses. A follower asks its leader for those, and waits up to 250 ms.
+    ///
+    /// # Panics
+    /// Outside of a Tokio runtime with timers.
+    pub async fn problems(&self) -> Vec<Problem> {
+        let mut problems = self.own_problems().await;
+        let Some(leader) = self.leader_in_contact().filter(|&it| it != self.identity().node) else {
+            return problems;
+        };
+        let said = self.inquire(&[leader].into(), None, LEADER_TIME_MAX).await.members;
+        for (node, text) in said.into_values().filter_map(|it| it.leading).flat_map(|it| it.missing)
+        {
+            if problems.iter().all(|it| it.node != Some(node)) {
+                problems.push(Problem::about(node, ProblemKind::VoterSilent, text));
+            }
+        }
+        problems.sort_by_key(|it| it.kind);
+        problems
+    }
+
+    /// The problems that this node knows without asking another one, the most urgent first. A problem ends with its cause.
+    /// As recent and as costly as [`status`](Self::status).
+    ///
+    /// # Panics
+    /// Outside of a Tokio runtime with timers.
+    pub async fn own_problems(&self) -> Vec<Problem> {
+        diagnosis::problems(self.shared(), &self.findings(&self.status().await))
+    }
+
+    /// As [`own_problems`](Self::own_problems), with what the driver has found earlier in place of a request to it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems_with(&self, vitals: &Vitals) -> Vec<Problem> {
+        diagnosis::problems(self.shared(), &diagnosis::findings(self.shared(), vitals))
+    }
+
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,
     /// followers, changes of the membership, queues, the disk, connections, refused snapshots. As recent and as costly as
     /// [`status`](Self::status).
@@ -26,29 +69,8 @@ impl NodeHandle {
     pub async fn explain(&self) -> NodeExplanation {
         let status = self.status().await;
         let shared = self.shared();
-        let mut host = Vec::new();
-        if let Some(reason) = &status.stopped {
-            host.push(HostFinding::Stopped { reason: reason.to_string() });
-        } else if status.raft_age >= STATUS_TIME_MAX {
-            host.push(HostFinding::DriverSilent { age: status.raft_age });
-        }
-        host.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
-        host.extend(self.exclusion().map(HostFinding::Excluded));
-        if let Some(view) = &shared.managed {
-            let ViewState { version, waits_for_command: needs_command, .. } = *view.state();
-            let pending = HostFinding::UpgradePending { version, needs_command };
-            host.extend((version < view.version_max).then_some(pending));
-        }
-        let history = self.history_now();
-        host.extend(
-            history
-                .others
-                .into_iter()
-                .map(|(node, conflict)| HostFinding::Conflict { node, conflict }),
-        );
-        host.extend(history.replaced_state.map(HostFinding::ReplacedState));
-        let is_unhealthy = |health: &Health| *health != Health::Healthy && status.stopped.is_none();
-        host.extend(Some(self.health()).filter(is_unhealthy).map(HostFinding::Unhealthy));
+        let mut host = self.findings(&status);
+        host.retain(|it| !matches!(it, HostFinding::Problem(it) if it.kind.is_explained_by_core()));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
             host.push(HostFinding::LogWrite { elapsed, changes, bytes });
@@ -67,16 +89,9 @@ impl NodeHandle {
             length_max,
         }));
         host.extend(status.transfers.iter().copied().map(HostFinding::SnapshotTransfer));
-        host.extend(self.refused_snapshots().into_iter().map(HostFinding::SnapshotRefused));
-        let transport = shared.service_messages.transport().filter(|_| status.stopped.is_none());
-        let unconnected = transport.map(|it| it.unconnected_peers()).unwrap_or_default();
-        let finding = |(node, last_error)| HostFinding::PeerUnconnected { node, last_error };
-        host.extend(unconnected.into_iter().map(finding));
-        for insight in self.insights() {
-            insight.explain(&mut host);
-        }
-        let reworded = host.iter().filter_map(|it| Some((it.clone(), self.reword(it)?))).collect();
-        let mut raft = shared.status(|it| it.explanation.clone());
+        let reworded = |it: &HostFinding| Some((it.clone(), diagnosis::reword(shared, it)?));
+        let reworded = host.iter().filter_map(reworded).collect();
+        let (mut raft, history) = (shared.status(|it| it.explanation.clone()), self.history_now());
         if history.has_lost_data || history.removal.is_some() {
             // The core does not know that it gets no ticks.
             raft.findings
@@ -88,23 +103,14 @@ impl NodeHandle {
     /// A finding in the words of an explanation: [those of the program](HostInsight::reword), if it has any.
     #[must_use]
     pub fn describe(&self, finding: &HostFinding) -> String {
-        self.reword(finding).unwrap_or_else(|| finding.to_string())
+        diagnosis::reword(self.shared(), finding).unwrap_or_else(|| finding.to_string())
     }
 
     /// The snapshots that this node needs and has refused, or that members have refused while it leads. Cheap: no request
     /// to the driver.
     #[must_use]
     pub fn refused_snapshots(&self) -> Vec<RefusedSnapshot> {
-        let (shared, leadership) = (self.shared(), self.leadership());
-        let refused = shared.snapshots().map(|it| it.refused.of_term(leadership.term));
-        let lasts = |refused: &RefusedSnapshot| match refused.direction {
-            TransferDirection::Sending => {
-                leadership.leader == Some(shared.identity.node)
-                    && shared.membership.known().membership.contains(refused.peer)
-            }
-            TransferDirection::Receiving => refused.last_index > shared.applied.get(),
-        };
-        refused.into_iter().flatten().filter(lasts).collect()
+        diagnosis::refused_snapshots(self.shared())
     }
 
     /// The address at which the transport listens, with the port that the system has chosen for port 0. `None` if the
@@ -125,13 +131,7 @@ impl NodeHandle {
     /// lost its data.
     #[must_use]
     pub fn exclusion(&self) -> Option<Exclusion> {
-        let shared = self.shared();
-        let participation = shared.membership.known().participation;
-        let leader = self.leadership().leader;
-        let refusals = shared.refusals.current();
-        shared
-            .history
-            .read(|it| Exclusion::of(shared.identity, participation, leader, &refusals, it))
+        diagnosis::exclusion(self.shared())
     }
 
     /// A receiver for the members whose state differs from that of this node, as their
@@ -156,7 +156,7 @@ impl NodeHandle {
         self.shared().journal.times(index)
     }
 
-    /// Adds a part of the host to what [`explain`](Self::explain) returns.
+    /// Adds a part of the host to what [`explain`](Self::explain) and [`problems`](Self::problems) return.
     pub fn add_insight(&self, insight: Arc<dyn HostInsight>) {
         let mut insights = self.shared().insights.lock().unwrap_or_else(PoisonError::into_inner);
         insights.push(insight);
@@ -170,11 +170,11 @@ impl NodeHandle {
         self.shared().events.subscribe()
     }
 
-    fn reword(&self, finding: &HostFinding) -> Option<String> {
-        self.insights().iter().find_map(|insight| insight.reword(finding))
-    }
-
-    fn insights(&self) -> Vec<Arc<dyn HostInsight>> {
-        self.shared().insights.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn findings(&self, status: &NodeStatus) -> Vec<HostFinding> {
+        let shared = self.shared();
+        let is_silent = status.stopped.is_none() && status.raft_age >= STATUS_TIME_MAX;
+        let silent = is_silent.then_some(HostFinding::DriverSilent { age: status.raft_age });
+        let vitals = shared.status(PublishedStatus::vitals);
+        silent.into_iter().chain(diagnosis::findings(shared, &vitals)).collect()
     }
 }

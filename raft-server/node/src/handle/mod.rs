@@ -8,6 +8,7 @@ mod handover;
 mod history;
 mod insight;
 mod managed;
+mod may_stop;
 mod members;
 mod node_handle;
 mod recordings;

@@ -9,6 +9,8 @@ pub use crate::host::WorkerPool;
 pub use crate::life::Occasion;
 pub use crate::log_task::LogTask;
 pub use crate::mailbox::WorkerInbox;
+pub use crate::observation::stop_evidence::{LeaderEvidence, MemberEvidence, StopEvidence};
+pub use crate::observation::vitals::Vitals;
 pub use crate::panic_message::panic_message;
 pub use crate::prefetch::prefetch;
 #[cfg(feature = "quic")]

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use raft_core::{Input, Node, NodeId, Timestamp};
+use raft_core::{Input, Node, NodeId, Status, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::history::Removal;
 use crate::mailbox::Mailbox;
 use crate::observation::peer_refusals::PeerRefusals;
+use crate::observation::vitals::Vitals;
 use crate::prefetch::prefetch;
 
 /// The side of a host in the driver of one group. The driver calls it with its core.
@@ -21,6 +22,14 @@ pub trait Schedule: Send {
 
     /// Whether the deadline of the core does not count: no cycle runs until something arrives.
     fn withholds_ticks(&self) -> bool;
+
+    /// Whether the host waits for a call of [`on_vitals`](Self::on_vitals). Asked at the end of each cycle.
+    fn wants_vitals(&self) -> bool {
+        false
+    }
+
+    /// The state of the core at the end of a cycle, and what its driver knows of its problems.
+    fn on_vitals(&mut self, _status: &Status, _vitals: Vitals) {}
 
     /// Prefetches what it points to and uses in each cycle.
     fn prefetch(&self) {}

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::{decode, encode};
 use crate::error::{ChangeMembershipError, QuorumAtRisk, TransferError};
 use crate::observation::health::Health;
+use crate::observation::stop_evidence::MemberEvidence;
 
 /// Relates a response to its request.
 pub(crate) type ForwardId = [u8; 8];
@@ -33,6 +34,11 @@ pub(crate) enum HostMessage {
     Digests(Digests),
     Files(FilesMessage),
     Health(HealthMessage),
+    /// The response to [`LeaderRequest::Evidence`].
+    Evidence {
+        id: ForwardId,
+        evidence: Box<MemberEvidence>,
+    },
 }
 
 /// Sent with the heartbeats by a node that is not healthy. It holds for an election timeout.
@@ -66,7 +72,7 @@ pub(crate) enum FilesMessage {
     },
 }
 
-/// What only a leader can do, and the ping with which it checks a quorum.
+/// What only a leader can do, and the questions that every node answers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum LeaderRequest {
     Transfer {
@@ -88,6 +94,11 @@ pub(crate) enum LeaderRequest {
     },
     /// Every node responds, in any term.
     Ping,
+    /// Every node serves it, in any term. It passes the request on to `of`, which responds to `for_node`.
+    Evidence {
+        of: NodeId,
+        for_node: NodeId,
+    },
 }
 
 /// How a [`LeaderRequest`] has ended.
@@ -209,6 +220,32 @@ mod tests {
         let responses =
             (LeaderResponse::QuorumAtRisk(risk), LeaderResponse::Present(Incarnation(5)));
         assert_eq!(encode(&responses).unwrap()[..], [6, 1, 1, 4, 2, 1, 3, 7, 5]);
+    }
+
+    #[test]
+    fn messages_with_evidence_have_the_documented_bytes() {
+        let request = LeaderRequest::Evidence { of: NodeId(2), for_node: NodeId(3) };
+        assert_eq!(encode(&request).unwrap()[..], [5, 2, 3]);
+        let one = |node| std::collections::BTreeSet::from([NodeId(node)]);
+        let leading = crate::observation::stop_evidence::LeaderEvidence {
+            voter_sets: vec![one(2)],
+            learners: one(3),
+            witnesses: one(4),
+            successors: one(5),
+            up_to_date: one(6),
+            missing: [(NodeId(7), "b".to_owned())].into(),
+        };
+        let evidence = Box::new(MemberEvidence {
+            term: Term(8),
+            leader: Some(NodeId(2)),
+            unfitness: Some("a".to_owned()),
+            unconnected: one(9),
+            leading: Some(leading),
+        });
+        let (of_member, of_leader) =
+            ([8, 1, 2, 1, 1, b'a', 1, 9, 1], [1, 1, 2, 1, 3, 1, 4, 1, 5, 1, 6, 1, 7, 1, b'b']);
+        let bytes = [&[6][..], &ID, &of_member, &of_leader].concat();
+        assert_eq!(HostMessage::Evidence { id: ID, evidence }.encode(), bytes);
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod apply_waiters;
 mod arrivals;
 mod deferral;
 mod host_message;
+mod inquiries;
 mod log_holds;
 mod owner;
 mod queue;

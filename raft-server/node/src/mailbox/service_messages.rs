@@ -8,6 +8,7 @@ use raft_core::ports::{NotSent, Transport};
 use tokio::sync::mpsc;
 
 use super::host_message::HostMessage;
+use super::inquiries::Inquiries;
 
 /// Messages that may wait for the services. Further ones are dropped.
 const RECEIVED_MAX: usize = 1024;
@@ -18,6 +19,7 @@ pub(crate) struct ServiceMessages {
     /// The driver owns it, and closes it by dropping it.
     transport: OnceLock<Weak<dyn Transport>>,
     received: Mutex<Option<mpsc::Sender<(NodeId, Bytes)>>>,
+    pub(crate) inquiries: Inquiries,
 }
 
 impl ServiceMessages {
@@ -32,8 +34,11 @@ impl ServiceMessages {
     }
 
     pub(crate) fn send(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
-        let transport = self.transport().ok_or(NotSent::Unreachable)?;
-        transport.send_to_host(to, HostMessage::Service(payload).encode())
+        self.send_message(to, &HostMessage::Service(payload))
+    }
+
+    pub(crate) fn send_message(&self, to: NodeId, message: &HostMessage) -> Result<(), NotSent> {
+        self.transport().ok_or(NotSent::Unreachable)?.send_to_host(to, message.encode())
     }
 
     /// Replaces the earlier receiver.

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use raft_core::{LogIndex, NodeId, ReadableBytes};
+use raft_core::{LogIndex, Membership, NodeId, ReadableBytes};
 
 use super::divergence::Divergence;
 use super::exclusion::Exclusion;
 use super::health::Health;
+use super::problem::{Problem, ProblemKind};
 use super::transfers::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
@@ -103,6 +104,8 @@ pub enum HostFinding {
         /// Whether the switch also needs a command.
         needs_command: bool,
     },
+    /// A problem that is none of the above. A [`HostInsight`] adds the problems of its program in this form.
+    Problem(Problem),
 }
 
 /// A snapshot that its receiver has refused. Displayed in words.
@@ -120,9 +123,8 @@ pub struct RefusedSnapshot {
 }
 
 /// A part of a host that explains what the node itself cannot know: connections, disk space.
-/// Registered with [`NodeHandle::add_insight`](crate::NodeHandle::add_insight); called on the thread
-/// of [`NodeHandle::explain`](crate::NodeHandle::explain), must not block, and may be called at any
-/// time.
+/// Registered with [`NodeHandle::add_insight`](crate::NodeHandle::add_insight). It must not block, and may be called at
+/// any time and on any thread, also by the driver.
 pub trait HostInsight: Send + Sync {
     /// Adds what the part finds now.
     fn explain(&self, findings: &mut Vec<HostFinding>);
@@ -131,6 +133,11 @@ pub trait HostInsight: Send + Sync {
     /// has none.
     fn reword(&self, finding: &HostFinding) -> Option<String> {
         let _ = finding;
+        None
+    }
+
+    /// The free space of the node's disk, if this part measures it. By default it does not.
+    fn free_bytes(&self) -> Option<u64> {
         None
     }
 }
@@ -150,7 +157,44 @@ impl HostFinding {
             Self::Diverged(_) | Self::ReplacedState(_) => "state",
             Self::Conflict { .. } => "history",
             Self::UpgradePending { .. } => "upgrade",
+            Self::Problem(problem) => problem.kind.topic(),
         }
+    }
+
+    /// The problem that it shows, unless a healthy cluster has it too.
+    pub(crate) fn problem(&self, membership: &Membership) -> Option<Problem> {
+        let kind = match self {
+            Self::Problem(problem) => return Some(problem.clone()),
+            Self::PeerUnconnected { node, .. } if membership.is_voter(*node) => {
+                // The explanation has the cause, which is too long for a table.
+                let kind = if membership.is_witness(*node) { "witness" } else { "node" };
+                let text = format!("no connection to {kind} {node}");
+                return Some(Problem::about(*node, ProblemKind::VoterUnconnected, text));
+            }
+            Self::Conflict { node, .. } => {
+                return Some(Problem::about(*node, ProblemKind::Conflict, self.to_string()));
+            }
+            Self::Stopped { .. } => ProblemKind::Stopped,
+            Self::DriverSilent { .. } => ProblemKind::DriverSilent,
+            Self::Excluded(_) => ProblemKind::Excluded,
+            Self::SnapshotRefused(refused) => match refused.direction {
+                TransferDirection::Sending => ProblemKind::SnapshotsFail,
+                TransferDirection::Receiving => ProblemKind::SnapshotRefused,
+            },
+            Self::SpaceLow { .. } | Self::Unhealthy(Health::LowOnSpace) => ProblemKind::LowOnSpace,
+            Self::Unhealthy(Health::Stalled) => ProblemKind::Stalled,
+            Self::Diverged(_) => ProblemKind::Diverged,
+            Self::Unhealthy(Health::Healthy | Health::Leaving)
+            | Self::PeerUnconnected { .. }
+            | Self::LogWrite { .. }
+            | Self::QueueFills { .. }
+            | Self::SnapshotTransfer(_)
+            | Self::ReplacedState(_)
+            | Self::Asleep
+            | Self::ElectionQueued
+            | Self::UpgradePending { .. } => return None,
+        };
+        Some(Problem::new(kind, self.to_string()))
     }
 }
 
@@ -177,6 +221,7 @@ impl fmt::Display for HostFinding {
             Self::Unhealthy(health) => {
                 write!(f, "this node leaves the leadership to healthier voters: {health}")
             }
+            Self::Problem(problem) => write!(f, "{problem}"),
             Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(

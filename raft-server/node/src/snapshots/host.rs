@@ -32,6 +32,8 @@ pub(crate) struct Snapshots {
     pub(crate) replacement: Replacement,
     pub(super) transfers: Arc<Transfers>,
     pub(crate) refused: RefusedSnapshots,
+    /// Why the last attempt to take a snapshot has failed, until the state is durable in any way.
+    pub(crate) last_failure: Published<Option<String>>,
     /// `None` if the options name no disk.
     spare_space: Option<Arc<SpareSpace>>,
     /// The index of the last entry that the state machine has applied and flushed.
@@ -64,6 +66,7 @@ impl Snapshots {
             replacement: Replacement::default(),
             transfers,
             refused: RefusedSnapshots::default(),
+            last_failure: Published::new(None),
             spare_space,
             applied,
             machine_durable: AtomicU64::new(0),

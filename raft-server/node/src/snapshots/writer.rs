@@ -74,6 +74,7 @@ impl Snapshots {
             }
             Err(error) => {
                 self.on_capture_failed(last, &error);
+                self.last_failure.send(Some(error.to_string()));
                 SnapshotReport::NotTaken(error.to_string())
             }
         }

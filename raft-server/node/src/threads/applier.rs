@@ -408,6 +408,9 @@ impl Applier {
         }
         match purpose {
             CapturePurpose::ForFollowers(_) | CapturePurpose::Durability => {
+                self.snapshots
+                    .iter()
+                    .for_each(|it| it.last_failure.send(Some(failure.to_string())));
                 self.snapshot_report(SnapshotReport::NotTaken(failure.to_string()));
             }
             CapturePurpose::Caller(outcome) => {

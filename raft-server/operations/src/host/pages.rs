@@ -13,7 +13,8 @@ use raft_server_port::probes::Check;
 
 use super::watched::WatchedHost;
 use crate::http::{
-    Process, dashboard_router, index, json_response, metrics_response, probe_response, probe_routes,
+    Process, dashboard_router, index, json_response, metrics_response, probe_response,
+    probe_routes, stop_response,
 };
 use crate::terminal::printable::printable;
 
@@ -26,7 +27,11 @@ pub(super) fn router(watched: &Arc<WatchedHost>) -> Router {
         .route("/metrics", get(metrics))
         .route("/explain", get(explain))
         .route("/v1/status", get(async |it: Host| json_response(&it.sample().await.report.status)))
-        .route("/v1/explain", get(async |it: Host| json_response(&it.sample().await.explanation)))
+        .route(
+            "/v1/explain",
+            get(async |it: Host| json_response(&it.sample().await.report.explanation)),
+        )
+        .route("/v1/may-stop", get(async |it: Host| stop_response(&it.host.may_stop().await)))
         .merge(dashboard_router(Arc::new(OnceLock::from(Arc::clone(watched)))))
         .fallback(async || (StatusCode::NOT_FOUND, "no such page; / lists the pages\n"))
         .with_state(Arc::clone(watched))
@@ -59,7 +64,7 @@ async fn metrics(State(watched): Host) -> Response {
 
 /// A finding may have text of a state machine or a peer, which must not forge a line.
 async fn explain(State(watched): Host) -> String {
-    let explanation = &watched.sample().await.explanation;
+    let explanation = &watched.sample().await.report.explanation;
     let head = format!("host {}: {}\n", explanation.node, explanation.status);
     explanation
         .findings

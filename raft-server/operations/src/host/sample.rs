@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use raft_server_groups::{
-    Finding, GroupHost, GroupReport, HostExplanation, HostReport, MemberReport,
-};
-use raft_server_node::Health;
+use raft_server_groups::{Finding, GroupHost, GroupReport, HostReport, MemberReport};
+use raft_server_node::{Health, ProblemKind};
 use raft_server_protocol::wire::GroupOrder;
 use tokio::time::Instant;
 
@@ -15,7 +13,6 @@ use crate::overview::{GroupOverview, HostFigures, NOTABLE_MAX};
 pub(super) struct Sample {
     pub(super) at: Instant,
     pub(super) report: HostReport,
-    pub(super) explanation: HostExplanation,
     /// With the rates since the sample before.
     pub(super) groups: Vec<GroupOverview>,
     notable: Vec<GroupOverview>,
@@ -23,7 +20,7 @@ pub(super) struct Sample {
 
 impl Sample {
     pub(super) async fn take(host: &GroupHost, earlier: Option<&Self>) -> Self {
-        let (report, at, explanation) = (host.report().await, Instant::now(), host.explain());
+        let (report, at) = (host.report().await, Instant::now());
         let overview = |now: &GroupReport| {
             let before = earlier.and_then(|earlier| {
                 let groups = &earlier.report.groups;
@@ -33,11 +30,11 @@ impl Sample {
             let stopped =
                 || GroupOverview { problem: Some("stopped".to_owned()), ..<_>::default() };
             let figures = now.member.as_ref().map_or_else(stopped, |it| of_member(it, before));
-            GroupOverview { group: now.group.get(), host: explanation.node.get(), ..figures }
+            GroupOverview { group: now.group.get(), host: report.explanation.node.get(), ..figures }
         };
         let groups: Vec<_> = report.groups.iter().map(overview).collect();
         let notable = GroupOverview::first(&groups, GroupOrder::Load, NOTABLE_MAX);
-        Self { at, report, explanation, groups, notable }
+        Self { at, report, groups, notable }
     }
 
     /// Why the host is not ready. A few groups without a quorum must not take all their hosts out of service.
@@ -48,19 +45,31 @@ impl Sample {
         let status = &self.report.status;
         let (groups, unserved) =
             (status.groups, status.groups - status.running + self.report.leaderless());
-        self.explanation.findings.iter().find(holds_up).map(ToString::to_string).or_else(|| {
-            (unserved > groups / 2)
-                .then(|| format!("{unserved} of {groups} groups are stopped or know no leader"))
-        })
+        self.report.explanation.findings.iter().find(holds_up).map(ToString::to_string).or_else(
+            || {
+                (unserved > groups / 2)
+                    .then(|| format!("{unserved} of {groups} groups are stopped or know no leader"))
+            },
+        )
     }
 
     /// What needs attention, beside what the figures show.
     pub(super) fn problem(&self) -> Option<String> {
-        let stalled = self.report.members().filter(|it| it.health == Health::Stalled).count();
+        let is_stalled =
+            |it: &&MemberReport| it.problems.iter().any(|it| it.kind == ProblemKind::Stalled);
+        let stalled = self.report.members().filter(is_stalled).count();
+        let mut findings = self.report.explanation.findings.iter();
         self.unreadiness()
             .or_else(|| self.report.is_low_on_space.then(|| Health::LowOnSpace.to_string()))
             .or_else(|| {
                 (stalled > 0).then(|| format!("{stalled} of its state machines make no progress"))
+            })
+            .or_else(|| {
+                findings
+                    .find(|it| {
+                        matches!(it, Finding::GroupProblem(..) | Finding::UnrelatedShard { .. })
+                    })
+                    .map(ToString::to_string)
             })
     }
 
@@ -89,16 +98,10 @@ fn of_member(member: &MemberReport, earlier: Option<(&MemberReport, Duration)>) 
         let added = count(member).saturating_sub(count(earlier));
         added.saturating_mul(1_000).div_ceil(milliseconds(elapsed).max(1))
     };
-    let problems = [
-        (member.is_removed, "removed"),
-        (member.health == Health::Stalled, "stalled"),
-        (member.leadership.leader.is_none(), "no leader"),
-        (!member.is_current, "no response"),
-    ];
     GroupOverview {
         leader: member.leadership.leader.map(|leader| leader.get()),
         voters: member.voters.iter().map(|voter| voter.get()).collect(),
-        problem: problems.into_iter().find(|(holds, _)| *holds).map(|(_, text)| text.to_owned()),
+        problem: problem_of(member),
         is_asleep: member.is_asleep,
         writes_per_second: rate(|it| it.applied_entries),
         reads_per_second: rate(|it| it.reads),
@@ -107,6 +110,19 @@ fn of_member(member: &MemberReport, earlier: Option<(&MemberReport, Duration)>) 
         lag_entries: member.apply_lag_entries.max(member.follower_lag_entries.unwrap_or(0)),
         ..GroupOverview::default()
     }
+}
+
+/// Scripts know some problems by a short name.
+fn problem_of(member: &MemberReport) -> Option<String> {
+    let has = |kind| member.problems.iter().any(|it| it.kind == kind);
+    let names = [
+        (member.is_removed, "removed"),
+        (has(ProblemKind::Stalled), "stalled"),
+        (has(ProblemKind::NoLeader), "no leader"),
+        (!member.is_current, "no response"),
+    ];
+    let name = names.into_iter().find(|(holds, _)| *holds).map(|(_, name)| name.to_owned());
+    name.or_else(|| member.problems.first().map(ToString::to_string))
 }
 
 fn milliseconds(time: Duration) -> u64 {

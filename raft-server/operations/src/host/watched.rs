@@ -83,7 +83,7 @@ impl WatchedHost {
             address,
         };
         let members: Vec<_> = self.addresses().into_iter().map(listed).collect();
-        let findings = sample.explanation.findings.iter();
+        let findings = sample.report.explanation.findings.iter();
         let microseconds_left =
             unix_microseconds(self.certificate.not_after()) - unix_microseconds(now);
         let role = match (status.is_draining, status.leading) {
@@ -93,7 +93,7 @@ impl WatchedHost {
         };
         NodeOverview {
             cluster: self.certificate.identity().cluster().to_string(),
-            node: sample.explanation.node.get(),
+            node: sample.report.explanation.node.get(),
             release: env!("CARGO_PKG_VERSION").to_owned(),
             unix_microseconds: Some(unix_microseconds(now)),
             uptime_seconds: Some(self.started.elapsed().as_secs()),
@@ -128,6 +128,7 @@ impl WatchedHost {
                     count_max,
                 ));
             }
+            HostCall::MayStop => return document(&self.host.may_stop().await),
             HostCall::Drain { milliseconds } => {
                 self.host.drain(Duration::from_millis(milliseconds)).await
             }

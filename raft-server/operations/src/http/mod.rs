@@ -7,6 +7,7 @@
 
 mod dashboard;
 mod host_guard;
+mod json;
 mod lasting_findings;
 mod metrics;
 mod node_overview;
@@ -20,20 +21,21 @@ mod sample;
 mod serve;
 mod started;
 mod status;
+mod stop_page;
 mod watched;
 
 pub(crate) use dashboard::{Surveyed, router as dashboard_router};
 pub(crate) use host_guard::HostGuard;
+pub(crate) use json::json_response;
 pub(crate) use metrics::Process;
 pub use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
 pub(crate) use node_overview::{histogram, node_overview};
 pub use pages::router;
-pub(crate) use pages::{
-    index, json_response, metrics_response, only_probes, probe_response, probe_routes,
-};
+pub(crate) use pages::{index, metrics_response, only_probes, probe_response, probe_routes};
 pub(crate) use recorder::record_history;
 pub(crate) use round_trips::RoundTrips;
 pub(crate) use serve::HttpPort;
 pub use started::StartedNode;
+pub(crate) use stop_page::stop_response;
 pub(crate) use watched::About;
 pub use watched::Watched;

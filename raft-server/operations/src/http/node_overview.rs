@@ -12,7 +12,6 @@ use raft_server_protocol::wire::MemberRole;
 use raft_transport_quic::PeerStatus;
 
 use super::lasting_findings::lasting_findings;
-use super::probe;
 use super::watched::Watched;
 use crate::config::Member;
 use crate::overview::{
@@ -23,12 +22,15 @@ use crate::overview::{
 /// The present state.
 pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let Watched { node, about, .. } = watched;
-    let (status, explanation) = lasting_findings(node).await;
+    let ((status, explanation), problems) =
+        tokio::join!(lasting_findings(node), node.own_problems());
     let (raft, counters, now) = (&status.raft, &status.counters, SystemTime::now());
     let (services, peers) = (watched.services.figures(), watched.peers());
     let SpaceReport { free_bytes, reserve_bytes, level, .. } = watched.space.report();
-    let contradiction = watched.wrong_state();
+    let problem = problems.into_iter().next().map(|it| it.text).or(services.problem);
+    let further = explanation.lines().filter(|(_, text)| Some(text) != problem.as_ref());
     let finding = |(topic, text): (&str, String)| Finding { topic: topic.to_owned(), text };
+    let findings = further.map(finding).collect();
     let microseconds_left = unix_microseconds(about.first_expiry()) - unix_microseconds(now);
     NodeOverview {
         cluster: about.identity.cluster.to_string(),
@@ -40,12 +42,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         role: raft.role.to_string(),
         term: raft.term.get(),
         leader: node.leader_in_contact().map(NodeId::get),
-        problem: contradiction.or_else(|| {
-            probe::ready(&status)
-                .and_then(|()| probe::certified(about.certificate.not_after(), now))
-                .err()
-                .or(services.problem)
-        }),
+        problem,
         membership_version: raft.membership_version.get(),
         members: members(&raft.membership, &about.members),
         log: log(&status),
@@ -63,7 +60,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         certificate_seconds_left: Some(microseconds_left / 1_000_000),
         certificate_expires_soon: microseconds_left < 0
             || about.certificates().any(|it| it.expiry_warning(now).is_some()),
-        findings: explanation.lines().map(finding).collect(),
+        findings,
         events: watched.events.events(),
         history: watched.history.points(),
     }

@@ -9,11 +9,11 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
 use raft_server_port::probes::{Check, Probe};
 use raft_server_protocol::program_name::PROGRAM;
-use serde::Serialize;
 
+use super::json::json_response;
 use super::started::{STARTING, StartedNode};
-use super::{dashboard, metrics, probe, recording_page, status};
-use crate::terminal::printable::{printable, printable_json, printable_lines};
+use super::{dashboard, metrics, probe, recording_page, status, stop_page};
+use crate::terminal::printable::{printable, printable_lines};
 
 /// The router of all pages.
 pub fn router(started: StartedNode) -> Router {
@@ -23,13 +23,15 @@ pub fn router(started: StartedNode) -> Router {
         .route("/v1/status", get(status_page))
         .route("/explain", get(explain_page))
         .route("/v1/explain", get(explain_json))
+        .route("/v1/may-stop", get(stop_page::page))
+        .route("/v1/may-stop/{node}", get(stop_page::page))
         .route("/recordings/{term}", get(recording_page::page))
         .merge(dashboard::router(Arc::clone(&started)))
         .fallback(|| async {
             (
                 StatusCode::NOT_FOUND,
                 "no such page; the pages are /dashboard /livez /readyz /health /metrics /explain /v1/status \
-                 /v1/explain /v1/overview\n",
+                 /v1/explain /v1/overview /v1/may-stop\n",
             )
         })
         .with_state(started)
@@ -128,16 +130,6 @@ async fn explain_json(State(started): State<StartedNode>) -> Response {
     match started.get() {
         Some(watched) => json_response(&watched.node.explain().await),
         None => unavailable(STARTING),
-    }
-}
-
-pub(crate) fn json_response(value: &impl Serialize) -> Response {
-    match serde_json::to_string(value) {
-        Ok(json) => {
-            let json = printable_json(&json).into_owned();
-            ([(header::CONTENT_TYPE, "application/json")], json).into_response()
-        }
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 

@@ -39,12 +39,6 @@ pub struct Watched {
 }
 
 impl Watched {
-    /// Why the state of the node cannot be trusted, if there is a reason.
-    pub(crate) fn wrong_state(&self) -> Option<String> {
-        let contradiction = self.node.contradiction().map(|found| found.to_string());
-        contradiction.or_else(|| self.services.wrong_state())
-    }
-
     /// The connections to the peers.
     pub(crate) fn peers(&self) -> Vec<PeerStatus> {
         self.transport.as_ref().map(|transport| transport.status()).unwrap_or_default()

@@ -35,7 +35,7 @@ pub struct GroupOverview {
     pub host: u64,
     pub leader: Option<u64>,
     pub voters: Vec<u64>,
-    /// `stopped`, `removed`, `stalled`, `no leader` or `no response`.
+    /// `stopped`, `removed`, `stalled`, `no leader`, `no response`, or another problem of the member in words.
     pub problem: Option<String>,
     pub is_asleep: bool,
     /// The entries that it applies, rounded up.

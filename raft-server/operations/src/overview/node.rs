@@ -26,7 +26,7 @@ pub struct NodeOverview {
     pub term: u64,
     /// The leader that the node is in contact with; the node itself if it leads.
     pub leader: Option<u64>,
-    /// Why the node is not ready, if it is not.
+    /// The most urgent problem that the node knows.
     pub problem: Option<String>,
     pub membership_version: u64,
     pub members: Vec<ListedMember>,
@@ -56,7 +56,7 @@ pub struct NodeOverview {
     pub certificate_seconds_left: Option<i64>,
     /// Whether the node warns of the expiry.
     pub(crate) certificate_expires_soon: bool,
-    /// What `raft-server explain` shows.
+    /// What `raft-server explain` shows beside the problem.
     pub findings: Vec<Finding>,
     /// The last events, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]

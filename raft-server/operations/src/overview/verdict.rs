@@ -159,7 +159,7 @@ fn trouble(member: &MemberOverview) -> Option<String> {
         format!("node {node} catches up from a snapshot")
     } else if overview.disk.is_some_and(|disk| disk.is_low) {
         format!("the disk of node {node} is nearly full")
-    } else if let Some(problem) = &overview.problem {
+    } else if let Some(problem) = overview.problem.as_ref().filter(|it| *it != ONE_FULL_COPY) {
         format!("node {node}: {problem}")
     } else if let Some(lag) = member.lag_entries.filter(|&lag| lag > LAG_ENTRIES_MAX) {
         format!("node {node} is {lag} entries behind")

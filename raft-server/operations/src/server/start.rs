@@ -105,6 +105,7 @@ pub async fn start<M, P>(
             return Err(failure);
         }
     };
+    insights::add_program(&node, &tls, &services);
 
     tracing::info!(
         target: TARGET,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_core::{LogIndex, MembershipChange, MembershipRefusal, Refusal, RoleKind};
+use raft_core::{LogIndex, MembershipChange, MembershipRefusal, NodeId, Refusal, RoleKind};
 use raft_server_node::ChangeMembershipError;
 use raft_server_protocol::wire::{LogLevelChange, MemberChange, RecordedMoment, Reply};
 
@@ -19,6 +19,12 @@ impl Administration {
         let Some(console) = &self.config.console else { return Reply::Invalid(NO_CONSOLE.into()) };
         let starts = || Reply::Unavailable("the node starts".to_owned());
         console.overview().await.map_or_else(starts, Reply::Overview)
+    }
+
+    /// Every client may ask, as for a status.
+    pub(crate) async fn may_stop(&self, node: NodeId) -> Reply {
+        let document = serde_json::to_string(&self.node.may_stop(node).await);
+        document.map_or_else(|error| Reply::Invalid(error.to_string()), Reply::Overview)
     }
 
     pub(crate) fn log_level(&self, change: Option<(String, LogLevelChange)>) -> Reply {

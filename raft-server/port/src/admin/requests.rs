@@ -54,10 +54,7 @@ impl Administration {
             }
             RequestBody::Ping => ResponseBody::Pong,
             RequestBody::Status => {
-                let diverged = node.divergences().borrow().first().map(ToString::to_string);
-                ResponseBody::Status(Box::new(
-                    status(node, config.space.as_deref(), diverged).await,
-                ))
+                ResponseBody::Status(Box::new(status(node, config.space.as_deref(), None).await))
             }
             RequestBody::Members => ResponseBody::Members(members.reports(&node.status().await)),
             RequestBody::Membership => {

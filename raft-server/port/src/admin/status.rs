@@ -1,40 +1,32 @@
 //! The status of a node, as clients request it.
 
-use raft_server_node::{HostFinding, NodeHandle, NodeStatus, TransferDirection, TransferProgress};
-use raft_server_protocol::program_name::PROGRAM;
+use raft_server_node::{NodeHandle, Problem, ProblemKind, TransferDirection, TransferProgress};
 use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 
 /// The problem of a leader whose witness cannot bring another full voter up to date.
-pub const ONE_FULL_COPY: &str = "one full copy: the cluster stops if the leader fails";
+pub const ONE_FULL_COPY: &str = Problem::ONE_FULL_COPY;
 /// The problem of a witness that leads.
-pub const WITNESS_LEADS: &str = "clients wait while the witness brings a full member up to date";
+pub const WITNESS_LEADS: &str = Problem::WITNESS_LEADS;
 
-/// The state of a node, and what is wrong with it.
+/// The state of a node, and its most urgent [problem](NodeHandle::problems). What the caller knows of its disk and its
+/// state counts among those.
 pub async fn status(
     node: &NodeHandle,
     space: Option<&SpaceMonitor>,
     state_problem: Option<String>,
 ) -> StatusReport {
-    let status = node.status().await;
+    // Together, so that a driver that does not respond is waited for once.
+    let (problems, status) = tokio::join!(Box::pin(node.problems()), node.status());
     let space = space.map(SpaceMonitor::report);
-    let of_witnesses = Box::pin(witness_problem(node, &status, space)).await;
-    let problem = match (&status.stopped, status.raft.apply_failed_at) {
-        (Some(reason), _) => Some(format!("the node has stopped: {reason}")),
-        (None, Some(index)) => Some(format!("the state machine failed at entry {index}")),
-        (None, None) => node
-            .contradiction()
-            .map(|found| found.to_string())
-            .or_else(|| {
-                node.exclusion()
-                    .and_then(|_| node.refused_snapshots().pop())
-                    .map(|it| it.to_string())
-            })
-            .or_else(|| node.exclusion().map(|found| node.describe(&HostFinding::Excluded(found))))
-            .or(state_problem)
-            .or_else(|| space.as_ref().and_then(SpaceReport::problem))
-            .or(of_witnesses),
-    };
+    let of_caller = [
+        state_problem.map(|text| Problem::new(ProblemKind::WrongState, text)),
+        space
+            .as_ref()
+            .and_then(SpaceReport::problem)
+            .map(|it| Problem::new(ProblemKind::LowOnSpace, it)),
+    ];
+    let problem = of_caller.into_iter().flatten().chain(problems).min_by_key(|it| it.kind);
     let raft = &status.raft;
     let followers = raft.progress.iter().filter(|(follower, _)| **follower != raft.node);
     StatusReport {
@@ -55,38 +47,10 @@ pub async fn status(
                 match_index: progress.match_index,
             })
             .collect(),
-        problem,
+        problem: problem.map(|it| it.text),
         space,
         transfers: status.transfers.iter().map(transfer_report).collect(),
     }
-}
-
-/// What endangers a cluster with a witness, as its leader or the witness knows it.
-async fn witness_problem(
-    node: &NodeHandle,
-    status: &NodeStatus,
-    space: Option<SpaceReport>,
-) -> Option<String> {
-    let (raft, own) = (&status.raft, status.raft.node);
-    if node.is_witness() {
-        let growth = raft.settings.compaction.follower_bytes_max.saturating_sub(raft.log_bytes);
-        return if raft.membership.learners.contains(&own) {
-            Some(format!("this witness does not vote: run `{PROGRAM} members promote {own}`"))
-        } else if raft.leader == Some(own) {
-            Some(WITNESS_LEADS.to_owned())
-        } else {
-            let text = "this witness has no room for compaction_follower_bytes: add disk space";
-            (space?.free_bytes < growth).then(|| text.to_owned())
-        };
-    }
-    if status.counters.full_copies? < 2 {
-        return Some(ONE_FULL_COPY.to_owned());
-    }
-    // An operator who asks at the etcd ports gets no status from the witness.
-    node.explain().await.host.into_iter().find_map(|found| {
-        let HostFinding::PeerUnconnected { node, .. } = found else { return None };
-        raft.membership.is_witness(node).then(|| format!("no connection to witness {node}"))
-    })
 }
 
 fn transfer_report(transfer: &TransferProgress) -> TransferReport {

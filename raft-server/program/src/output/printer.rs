@@ -6,6 +6,7 @@ use std::path::Path;
 use clap::ValueEnum;
 use raft_core::ports::SnapshotMetadata;
 use raft_core::{LogIndex, NodeId};
+use raft_server_node::StopVerdict;
 use raft_server_operations::terminal::printable::printable;
 use raft_server_protocol::wire::{
     ExplanationReport, MembershipReport, SettingReport, SettingsReport, StatusReport,
@@ -93,6 +94,14 @@ impl Printer {
                 summary.iter().for_each(|(name, fact)| value[name] = fact.clone());
                 json_line(&value)
             }
+        })
+    }
+
+    pub(crate) fn stop_verdict(self, verdict: &StopVerdict) -> io::Result<()> {
+        let StopVerdict { node, answer, reason, .. } = verdict;
+        write(&match self.format {
+            Format::Table | Format::Raw => format!("{}\n", printable(&verdict.to_string())).into(),
+            Format::Json => json_line(&json!({ "node": node, "answer": answer, "reason": reason })),
         })
     }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use clap::Args;
+use raft_core::NodeId;
 use raft_server_client::{Client, Error, SnapshotDownload};
+use raft_server_node::StopVerdict;
 use raft_server_operations::overview::{NodeOverview, overview_at};
 use raft_server_protocol::wire::{
     ExplanationReport, MembershipReport, RecordedMoment, RequestBody, ResponseBody, StatusReport,
@@ -72,6 +74,19 @@ impl Admin {
     /// The native ports of all members.
     pub const fn of_members(client: Client, endpoints: Vec<String>) -> Self {
         Self { endpoints, names_nodes: false, ports: Ports::Native(client) }
+    }
+
+    /// Makes the command about every member, unless only the given URLs may be used.
+    pub(super) fn with_all_members(self) -> Self {
+        Self { names_nodes: matches!(&self.ports, Ports::Etcd(ports) if ports.urls().1), ..self }
+    }
+
+    pub(super) async fn may_stop(&self, address: &str, node: NodeId) -> Result<StopVerdict, Error> {
+        let document = match &self.ports {
+            Ports::Native(client) => client.may_stop(address, node).await?.into_bytes(),
+            Ports::Etcd(ports) => ports.may_stop(address, node).await?,
+        };
+        serde_json::from_slice(&document).map_err(|error| Error::Protocol(error.to_string()))
     }
 
     pub(super) async fn status_of(&self, address: &str) -> Result<StatusReport, Error> {

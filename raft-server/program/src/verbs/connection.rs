@@ -35,7 +35,7 @@ pub struct ConnectionValues {
     /// Client file, as written by `raft-server init` or `dev` [default: raft-dev/client.toml]
     #[arg(long = "client", value_name = "FILE", env = "RAFT_CLIENT")]
     client_file: Option<PathBuf>,
-    /// Client addresses of the nodes, HOST:PORT, separated by commas. `status`, `explain`, `backup`, `snapshot save` and
+    /// Client addresses of the nodes, HOST:PORT, separated by commas. `status`, `may-stop`, `explain`, `backup`, `snapshot save` and
     /// `record save` also take the URLs of etcd ports
     #[arg(id = ENDPOINTS, long, value_delimiter = ',', value_name = "ADDRESS", env = "RAFT_ENDPOINTS")]
     endpoints: Vec<String>,

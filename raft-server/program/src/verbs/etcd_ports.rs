@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::BoxFuture;
+use raft_core::NodeId;
 use raft_server_client::{Error, SnapshotTransport};
 use raft_server_protocol::wire::{RecordedMoment, RequestBody, ResponseBody};
 
@@ -23,6 +24,10 @@ pub trait EtcdAdmin: SnapshotTransport + std::fmt::Debug {
     fn report<'a>(&'a self, url: &'a str, body: RequestBody) -> Pending<'a, ResponseBody>;
     /// The figures of a member in JSON.
     fn overview<'a>(&'a self, url: &'a str) -> Pending<'a, Vec<u8>>;
+    /// Whether a member may be stopped now, in JSON. By default the question is refused.
+    fn may_stop<'a>(&'a self, _url: &'a str, _node: NodeId) -> Pending<'a, Vec<u8>> {
+        Box::pin(async { Err(Error::Invalid { reason: "these ports cannot be asked".to_owned() }) })
+    }
     /// The file of a recording.
     fn recording<'a>(&'a self, url: &'a str, moment: RecordedMoment) -> Pending<'a, Vec<u8>>;
 }

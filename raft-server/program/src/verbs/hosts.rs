@@ -5,16 +5,21 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum, value_parser};
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use raft_core::{GroupId, NodeId};
-use raft_server_client::{Client, Error};
+use raft_server_client::{Client, ClientConfig, Error};
+use raft_server_node::{StopAnswer, StopVerdict};
 use raft_server_operations::overview::{GroupOverview, HostOutcome, MemberOverview, Survey};
 use raft_server_operations::terminal::printable::one_line;
 use raft_server_operations::terminal::stderr::note;
 use raft_server_protocol::wire::{GroupOrder, HostCall};
 use serde::de::DeserializeOwned;
 
+use super::admin::Admin;
 use super::clients;
 use super::cluster_args::ClusterArgs;
+use super::earlier_releases::{self, is_earlier};
+use super::may_stop::{self, MayStopArgs};
 use super::outcome::{Ended, VerbError};
 use super::top::{self, TopArgs};
 use super::verb::Verb;
@@ -23,6 +28,12 @@ use crate::output::Printer;
 
 /// The time that the rates of `status` cover.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The most groups that a host lists.
+const LISTED_MAX: u32 = 10_000;
+/// How long a host may take to ask all its groups whether it may be stopped.
+const QUESTION_TIME_MAX: Duration = Duration::from_secs(60);
+/// The groups that are asked at a time at hosts of release 0.1.3. Each has connections of its own.
+const ASKED_MAX: usize = 8;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum HostVerb {
@@ -111,6 +122,7 @@ impl HostVerb {
                 status(args.cluster.cluster, args.watch).await
             }
             (Self::OfNodes(Verb::Explain(args)), None) => status(args.cluster, None).await,
+            (Self::OfNodes(Verb::MayStop(args)), None) => may_stop(args).await,
             (Self::OfNodes(_), None) => {
                 usage("this command concerns one group: name it with --group")
             }
@@ -129,6 +141,21 @@ impl HostVerb {
 
 async fn status(cluster: ClusterArgs, watch: Option<Duration>) -> Result<Ended, VerbError> {
     top::run(TopArgs { interval: watch.unwrap_or(INTERVAL), once: watch.is_none(), cluster }).await
+}
+
+async fn may_stop(args: MayStopArgs) -> Result<Ended, VerbError> {
+    let node = args.node.ok_or_else(|| VerbError::Usage("name the host".to_owned()))?;
+    let config = args.admin.cluster.connection.client_config()?;
+    let client = clients::open(config.clone())?;
+    let ask = || async {
+        let verdict = match Hosts::listed(&client, &config, [node]).await {
+            Ok(hosts) => hosts.may_stop(node, &config).await.map_err(|error| reason_of(&error)),
+            Err(error) => Err(error.to_string()),
+        };
+        verdict
+            .unwrap_or_else(|reason| StopVerdict::new(NodeId(node), StopAnswer::CannotTell, reason))
+    };
+    may_stop::conclude(&StopVerdict::until_yes(args.wait, ask).await, args.admin.output())
 }
 
 async fn groups(args: GroupsArgs) -> Result<Ended, VerbError> {
@@ -219,6 +246,8 @@ struct Hosts {
     timeout: Duration,
     /// Where each host has responded, or why it has not.
     addresses: BTreeMap<u64, Result<String, String>>,
+    /// Those that run release 0.1.3.
+    earlier: Vec<u64>,
 }
 
 /// The result of a call at each host.
@@ -231,8 +260,15 @@ impl Hosts {
         named: impl IntoIterator<Item = u64>,
     ) -> Result<Self, VerbError> {
         let config = args.connection.client_config()?;
+        Self::listed(&clients::open(config.clone())?, &config, named).await
+    }
+
+    async fn listed(
+        client: &Client,
+        config: &ClientConfig,
+        named: impl IntoIterator<Item = u64>,
+    ) -> Result<Self, VerbError> {
         let (endpoints, timeout) = (config.endpoints.clone(), config.timeout);
-        let client = clients::open(config)?;
         let mut survey = Survey::new(client.clone(), endpoints, INTERVAL);
         let overview = survey.take(None).await;
         if overview.groups.is_none() {
@@ -248,12 +284,78 @@ impl Hosts {
         };
         let addresses: BTreeMap<_, _> =
             overview.members.iter().map(|it| (it.listed.node, address(it))).collect();
+        let overviews = overview.members.iter().filter_map(|it| it.overview.as_ref());
+        let earlier = overviews.filter(|it| is_earlier(&it.release)).map(|it| it.node).collect();
         match named.into_iter().find(|node| !addresses.contains_key(node)) {
             Some(node) => Err(VerbError::Usage(format!(
                 "node {node} is not a listed host: `status` shows them"
             ))),
-            None => Ok(Self { client, timeout, addresses }),
+            None => Ok(Self { client: client.clone(), timeout, addresses, earlier }),
         }
+    }
+
+    /// Only the host itself knows all its groups.
+    async fn may_stop(&self, node: u64, config: &ClientConfig) -> Result<StopVerdict, Error> {
+        if !self.earlier.contains(&node) {
+            let verdict: StopVerdict =
+                self.call(node, &HostCall::MayStop, QUESTION_TIME_MAX).await?;
+            if !verdict.has_earlier_release {
+                return Ok(verdict);
+            }
+        }
+        let call = HostCall::Groups { order: GroupOrder::Load, count_max: LISTED_MAX };
+        let mut groups: Vec<GroupOverview> = self.call(node, &call, Duration::ZERO).await?;
+        let count = groups.len();
+        if count >= LISTED_MAX as usize {
+            let reason = format!("it has {count} groups or more, and a host runs release 0.1.3");
+            return Err(Error::Unavailable { reason });
+        }
+        groups.retain(|it| it.problem.as_deref() != Some("removed"));
+        let asked =
+            groups.iter().map(|it| self.may_stop_in(GroupId(it.group), NodeId(node), config));
+        let mut verdicts = stream::iter(asked).buffer_unordered(ASKED_MAX);
+        while let Some(verdict) = verdicts.next().await.transpose()? {
+            if !verdict.is_yes() {
+                return Ok(verdict);
+            }
+        }
+        let reason = format!("none of its {count} groups needs it");
+        Ok(StopVerdict::new(NodeId(node), StopAnswer::Yes, reason))
+    }
+
+    /// Asks the members of one group at the ports of the hosts that respond.
+    async fn may_stop_in(
+        &self,
+        group: GroupId,
+        node: NodeId,
+        config: &ClientConfig,
+    ) -> Result<StopVerdict, Error> {
+        let (mut config, endpoints) =
+            (config.clone(), Vec::from_iter(self.addresses.values().flatten().cloned()));
+        config.group = Some(group);
+        let client = Client::new(config)?;
+        let mut admin = Admin::of_members(client.clone(), endpoints);
+        admin.names_nodes = true;
+        let mut verdict = earlier_releases::verdict(&admin, node).await;
+        client.close().await;
+        verdict.reason = format!("in group {group}, {}", verdict.reason);
+        Ok(verdict)
+    }
+
+    /// The node is a listed host.
+    async fn call<T: DeserializeOwned>(
+        &self,
+        node: u64,
+        call: &HostCall,
+        wait: Duration,
+    ) -> Result<T, Error> {
+        let address =
+            self.addresses[&node].clone().map_err(|reason| Error::Unavailable { reason })?;
+        let json = self
+            .client
+            .call_host(&address, call.clone(), wait.saturating_add(self.timeout))
+            .await?;
+        serde_json::from_str(&json).map_err(|error| Error::Protocol(error.to_string()))
     }
 
     async fn call_each<T: DeserializeOwned>(
@@ -262,14 +364,8 @@ impl Hosts {
         call: &HostCall,
         wait: Duration,
     ) -> Results<T> {
-        let call_at = async |address: Result<String, String>| {
-            let address = address.map_err(|reason| Error::Unavailable { reason })?;
-            let time_max = wait.saturating_add(self.timeout);
-            let json = self.client.call_host(&address, call.clone(), time_max).await?;
-            serde_json::from_str(&json).map_err(|error| Error::Protocol(error.to_string()))
-        };
-        let asked = self.addresses.iter().filter(|&(&node, _)| is_asked(node));
-        join_all(asked.map(async |(&node, address)| (node, call_at(address.clone()).await))).await
+        let asked = self.addresses.keys().filter(|&&node| is_asked(node));
+        join_all(asked.map(async |&node| (node, self.call(node, call, wait).await))).await
     }
 }
 

@@ -6,7 +6,7 @@ use super::admin::AdminArgs;
 use super::cluster_args::ClusterArgs;
 use super::etcd_ports::OpenEtcd;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{cluster, log_level, members, record, settings, snapshot, status_watch, top};
+use super::{cluster, log_level, may_stop, members, record, settings, snapshot, status_watch, top};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
@@ -25,6 +25,9 @@ pub(crate) enum Verb {
     /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
     Explain(AdminArgs),
+    /// Ask whether the cluster keeps serving if a member is stopped now
+    #[command(after_help = may_stop::EXIT_CODES)]
+    MayStop(may_stop::MayStopArgs),
     /// Show the filter of the log of each member, or change it for some time
     #[command(after_help = EXIT_CODES)]
     LogLevel(log_level::LogLevelArgs),
@@ -53,6 +56,7 @@ impl Verb {
             },
             Self::Top(args) => top::run(args).await,
             Self::Explain(args) => cluster::explain(args, etcd).await,
+            Self::MayStop(args) => may_stop::run(args, etcd).await,
             Self::LogLevel(args) => log_level::run(args).await,
             Self::Record(command) => record::run(command, etcd).await,
             Self::Members(args) => members::run(*args).await,

@@ -6,7 +6,7 @@ use std::num::ParseIntError;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use raft_core::{GroupId, LogIndex, Term};
+use raft_core::{GroupId, LogIndex, NodeId, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +84,9 @@ pub enum Call {
         /// The version that the membership must have.
         if_version: Option<LogIndex>,
     },
+    /// Requests a [`Reply::Overview`] that says whether this member may be stopped now. A node of release 0.1.3 or earlier
+    /// closes the connection.
+    MayStop(NodeId),
 }
 
 /// What a recording is wanted of.

@@ -32,6 +32,8 @@ pub enum HostCall {
         /// The time limit.
         milliseconds: u64,
     },
+    /// Asks whether the receiver may be stopped now. A host of release 0.1.3 closes the connection.
+    MayStop,
 }
 
 /// Which groups come first.

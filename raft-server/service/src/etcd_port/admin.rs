@@ -1,4 +1,4 @@
-//! The service Admin, through which `status`, `explain`, `backup` and `record save` reach a member at its etcd port.
+//! The service Admin, through which `status`, `may-stop`, `explain`, `backup` and `record save` reach a member at its etcd port.
 //!
 //! Each request and response is a `google.protobuf.BytesValue`. A status needs the rights of etcd's method Status, and
 //! a backup or a recording needs the rights of the method Snapshot. The rest is for administrators. A new
@@ -49,6 +49,15 @@ pub(super) async fn overview(call: Call, mut input: Input) -> Result<Response, E
     let overview = call.services().peers.own_overview().await.to_vec();
     drop(room);
     call.respond_in(Class::Short, &overview)
+}
+
+/// Responds with the verdict on stopping a member, in JSON. It needs the rights of a status.
+pub(super) async fn may_stop(call: Call, mut input: Input) -> Result<Response, Error> {
+    let member = native_request(&call, &mut input).await?;
+    call.services().auth.permit_health_check(call.caller()).await?;
+    let verdict = serde_json::to_vec(&call.services().node.may_stop(member).await);
+    let verdict = verdict.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
+    call.respond_in(Class::Short, &verdict)
 }
 
 /// Responds with the parts of a recording. Unlike other streams, it goes on at a member whose store differs.

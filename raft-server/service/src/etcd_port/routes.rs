@@ -118,6 +118,7 @@ routes! {
     "/raftserver.Follow/Step", => unary!(following.follow_step);
     "/raftserver.Admin/Request", => |call, input| admin::request(call, input).boxed();
     "/raftserver.Admin/Overview", => |call, input| admin::overview(call, input).boxed();
+    "/raftserver.Admin/MayStop", => |call, input| admin::may_stop(call, input).boxed();
     "/raftserver.Admin/Recording", => |call, input| admin::recording(call, input).boxed();
 
     "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(locks.lock, without_code);

@@ -41,6 +41,7 @@ impl ClientApi {
         let (membership, own) = (node.membership(), config.node);
         let (port, (service, service_tasks)) = Port::start(&config.clone().into_port(), || {
             let (services, service_tasks) = Services::start(services_config(&config), node, reader);
+            services.parts.node.add_insight(Arc::new(services.monitor()));
             let service = Arc::new(Service::new(&config, services.parts));
             let application = Arc::new(KeyValues(Arc::clone(&service)));
             (Arc::clone(&service.admin), application, (service, service_tasks))

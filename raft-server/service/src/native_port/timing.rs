@@ -49,6 +49,7 @@ pub(super) const fn method_of_call(call: &Call) -> Option<&'static str> {
         | Call::LogLevel(_)
         | Call::Recording(_)
         | Call::Host(_)
+        | Call::MayStop(_)
         | Call::AddWitness { .. }
         | Call::ForceMembershipChange { .. } => None,
         _ => None,

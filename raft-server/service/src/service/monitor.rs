@@ -5,10 +5,12 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::NodeId;
+use raft_server_node::{HostFinding, HostInsight, Problem, ProblemKind};
 use raft_server_port::probes::Check;
 use raft_server_protocol::settings::ReplicatedSetting;
-use raft_server_store::StoreFigures;
+use raft_server_store::etcd_types::etcd::AlarmType;
 use raft_server_store::etcd_types::{Code, Error};
+use raft_server_store::{KvReader, StoreFigures};
 
 use super::corruption::alarm::state_problem;
 use super::gate::quota::quota_problem;
@@ -79,6 +81,16 @@ impl Services {
     #[must_use]
     pub fn monitor(&self) -> ServicesMonitor {
         ServicesMonitor(Arc::downgrade(&self.parts.shared))
+    }
+}
+
+impl HostInsight for ServicesMonitor {
+    fn explain(&self, findings: &mut Vec<HostFinding>) {
+        let Some(parts) = self.0.upgrade() else { return };
+        let wrong = self.state_problem().map(|text| Problem::new(ProblemKind::WrongState, text));
+        let alarm = self.quota_problem().or_else(|| migration_problem(&parts.replica.reader));
+        let alarm = alarm.map(|text| Problem::new(ProblemKind::Alarm, text));
+        findings.extend(wrong.into_iter().chain(alarm).map(HostFinding::Problem));
     }
 }
 
@@ -158,4 +170,17 @@ impl ServicesMonitor {
             slow_requests: replica.reporter().map_or(0, |it| it.slow_requests()),
         })
     }
+}
+
+/// Why either side of a live migration refuses writes.
+fn migration_problem(reader: &KvReader) -> Option<String> {
+    const FENCED: &str = "the alarm CORRUPT refuses writes until `etcdctl alarm disarm`; keep it if `raft-server import \
+                          --fence` has moved this cluster";
+    reader.tables(|tables| {
+        if tables.has_alarm(AlarmType::Corrupt) {
+            Some(FENCED.to_owned())
+        } else {
+            tables.following.is_some().then(|| Error::following().text().to_owned())
+        }
+    })
 }

@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 14] = [
+const WITHOUT_CASE: [&str; 16] = [
     // The port answers them with a constant.
     "Health/Check",
     "Health/Watch",
@@ -17,6 +17,9 @@ const WITHOUT_CASE: [&str; 14] = [
     "Call::LogLevel",
     "Call::Recording",
     "Call::Host",
+    // They only read, and the node keeps nothing of them.
+    "Call::MayStop",
+    "Admin/MayStop",
     // It is the addition of `RequestBody::ChangeMembership`.
     "Call::AddWitness",
     // They carry requests of the native port to the same code.

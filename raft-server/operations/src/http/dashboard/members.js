@@ -116,7 +116,7 @@ function showFindings(cluster) {
   const isLeader = (member) => Number(member.node === cluster.leader);
   const members = cluster.members.filter((member) => member.overview).sort((a, b) => isLeader(b) - isLeader(a));
   const all = members.flatMap(({ node, overview: { problem, findings } }) =>
-    [...(problem ? [{ topic: "not ready", text: problem }] : []), ...findings].map((finding) => ({ node, ...finding })));
+    [...(problem ? [{ topic: "problem", text: problem }] : []), ...findings].map((finding) => ({ node, ...finding })));
   const isRoutine = ({ topic }) => Number(routineTopics.includes(topic));
   // What several nodes find is shown once.
   const groups = new Map();

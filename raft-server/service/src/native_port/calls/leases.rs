@@ -31,6 +31,7 @@ pub(super) async fn serve(services: &Parts, caller: &Caller, limits: &Limits, ca
         | Call::LogLevel(_)
         | Call::Recording(_)
         | Call::Host(_)
+        | Call::MayStop(_)
         | Call::AddWitness { .. }
         | Call::ForceMembershipChange { .. } => (None, false),
         _ => (None, false),
@@ -59,6 +60,7 @@ pub(super) async fn serve(services: &Parts, caller: &Caller, limits: &Limits, ca
         | Call::LogLevel(_)
         | Call::Recording(_)
         | Call::Host(_)
+        | Call::MayStop(_)
         | Call::AddWitness { .. }
         | Call::ForceMembershipChange { .. } => Ok(invalid(&"the call is not about a lease")),
         _ => Ok(invalid(&"this node does not serve the call")),

@@ -1,0 +1,43 @@
+//! What the driver knows of the problems of its node, for handles, for its host and for other members.
+
+use raft_core::Timestamp;
+
+use super::cycle::Driver;
+use crate::diagnosis;
+use crate::mailbox::{Arrivals, HostMessage};
+use crate::shared::PublishedStatus;
+
+impl Driver {
+    pub(super) fn status_now(&self) -> PublishedStatus {
+        // The time of a sleep would look like a loss of contact.
+        let now = if self.is_resting() { Timestamp(0) } else { self.now };
+        let mut status = PublishedStatus::of(&self.core, now);
+        status.leader_in_contact = self.leader_in_contact();
+        status.without_wiped(|it| self.life.knows_as_wiped(it))
+    }
+
+    /// Responds to the members that have asked for the evidence of this node.
+    pub(super) fn send_evidence(&self, arrivals: &mut Arrivals) {
+        if arrivals.inquiries.is_empty() {
+            return;
+        }
+        let evidence = diagnosis::evidence(&self.shared, &self.status_now());
+        for (to, id) in arrivals.inquiries.drain(..) {
+            // A node that shuts down is about to be silent.
+            if self.drain_deadline.is_none() && !arrivals.shutdown {
+                let response = HostMessage::Evidence { id, evidence: Box::new(evidence.clone()) };
+                let _ = self.transport.send_to_host(to, response.encode());
+            }
+        }
+    }
+
+    /// Gives the host of a group the sample that it has requested. Comes after the last step of a cycle.
+    pub(super) fn send_vitals(&mut self) {
+        if self.schedule.as_ref().is_some_and(|schedule| schedule.wants_vitals()) {
+            let status = self.status_now();
+            if let Some(schedule) = &mut self.schedule {
+                schedule.on_vitals(&status.raft, status.vitals());
+            }
+        }
+    }
+}

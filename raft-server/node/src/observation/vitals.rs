@@ -1,0 +1,181 @@
+//! The problems that the state of a core shows.
+
+use raft_core::{
+    Explanation, Finding, FollowerFinding, FollowerNeed, LogIndex, NodeId, Participation, Status,
+};
+
+use super::problem::{Problem, ProblemKind};
+
+/// The most committed entries that a ready node has not applied.
+const APPLY_LAG_MAX: u64 = 10_000;
+
+/// What only the driver knows of the problems of its node. The default has none.
+#[derive(Clone, Debug, Default)]
+pub struct Vitals {
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) full_copies: Option<usize>,
+    /// At a witness: the bytes by which its log may still grow.
+    pub(crate) witness_growth_bytes: Option<u64>,
+}
+
+/// The state of a core, and what its driver adds.
+pub(crate) struct CoreView<'a> {
+    pub(crate) raft: &'a Status,
+    pub(crate) explanation: &'a Explanation,
+    pub(crate) has_leader_contact: bool,
+    pub(crate) is_storage_stalled: bool,
+    pub(crate) is_witness: bool,
+    /// The voters that run on a new disk, and are not replaced yet.
+    pub(crate) wiped: &'a [NodeId],
+    pub(crate) full_copies: Option<usize>,
+}
+
+impl Vitals {
+    /// As [`NodeCounters::full_copies`](crate::NodeCounters::full_copies).
+    #[must_use]
+    pub const fn full_copies(&self) -> Option<usize> {
+        self.full_copies
+    }
+
+    pub(crate) fn of(core: &CoreView<'_>) -> Self {
+        let raft = core.raft;
+        let failed = raft.apply_failed_at.map(|index| {
+            Problem::new(
+                ProblemKind::ApplyFailed,
+                format!("the state machine failed at entry {index}"),
+            )
+        });
+        let stalled = core.is_storage_stalled.then(|| {
+            Problem::new(ProblemKind::DiskStalled, "the disk of this node completes no write")
+        });
+        let of_node = [failed, stalled, admission(raft), leader(core), lag(raft), copies(core)];
+        let growth = raft.settings.compaction.follower_bytes_max.saturating_sub(raft.log_bytes);
+        Self {
+            problems: of_node.into_iter().flatten().chain(voters(core)).collect(),
+            full_copies: core.full_copies,
+            witness_growth_bytes: core.is_witness.then_some(growth),
+        }
+    }
+}
+
+fn admission(raft: &Status) -> Option<Problem> {
+    let text = match raft.participation {
+        Participation::Voter | Participation::Learner | Participation::NotAMember => return None,
+        Participation::Removed => "this node was removed from the cluster".to_owned(),
+        Participation::NotAdmitted { admitted } => format!(
+            "the cluster has admitted incarnation {admitted} of this node, whose data is not here: replace the member"
+        ),
+    };
+    Some(Problem::new(ProblemKind::NotAdmitted, text))
+}
+
+fn leader(core: &CoreView<'_>) -> Option<Problem> {
+    let Some(leader) = core.raft.leader else {
+        let (term, voters) = (core.raft.term, core.raft.membership.voters.len());
+        let text = format!(
+            "no leader is known in term {term}: are a majority of {voters} voters up and connected?"
+        );
+        return Some(Problem::new(ProblemKind::NoLeader, text));
+    };
+    (!core.has_leader_contact).then(|| {
+        let text = format!("no leader is in contact: node {leader} is silent");
+        Problem::about(leader, ProblemKind::LeaderSilent, text)
+    })
+}
+
+/// The lag counts from the highest commit index that the leader has reported, which a short log does not reach.
+fn lag(raft: &Status) -> Option<Problem> {
+    if raft.applied_index == LogIndex::ZERO {
+        return Some(Problem::new(ProblemKind::CatchingUp, "no entry is applied yet"));
+    }
+    let lag = raft.commit_index_seen.distance_from(raft.applied_index);
+    (lag > APPLY_LAG_MAX).then(|| {
+        let text = format!("catching up: {lag} committed entries are not applied yet");
+        Problem::new(ProblemKind::CatchingUp, text)
+    })
+}
+
+fn copies(core: &CoreView<'_>) -> Option<Problem> {
+    let own = core.raft.node;
+    if !core.is_witness {
+        let is_alone = core.full_copies? < 2;
+        is_alone.then(|| Problem::new(ProblemKind::OneFullCopy, Problem::ONE_FULL_COPY))
+    } else if core.raft.membership.learners.contains(&own) {
+        let text = format!("this witness does not vote: promote node {own}");
+        Some(Problem::about(own, ProblemKind::WitnessIsLearner, text))
+    } else {
+        let leads = core.raft.leader == Some(own);
+        leads.then(|| Problem::new(ProblemKind::WitnessLeads, Problem::WITNESS_LEADS))
+    }
+}
+
+fn voters(core: &CoreView<'_>) -> impl Iterator<Item = Problem> {
+    let wiped = core.wiped.iter().map(|&node| {
+        let text = format!("node {node} has lost its data, and does not vote: replace it");
+        Problem::about(node, ProblemKind::VoterLostData, text)
+    });
+    let of_leader = core.explanation.findings.iter().filter_map(|finding| {
+        let Finding::Followers(found) = finding else { return None };
+        if let FollowerFinding::LostEntries { node } = *found {
+            return Some(Problem::about(node, ProblemKind::VoterLostData, found.to_string()));
+        }
+        let FollowerFinding::Behind { node, need: FollowerNeed::Unreachable { .. }, .. } = *found
+        else {
+            return None;
+        };
+        let text = format!("node {node} does not respond to the leader");
+        Some(Problem::about(node, ProblemKind::VoterSilent, text))
+    });
+    let is_voter = |it: &Problem| it.node.is_some_and(|node| core.raft.membership.is_voter(node));
+    wiped.chain(of_leader.filter(is_voter))
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{
+        ClusterId, Config, GroupId, Identity, Incarnation, Node, Recovered, Settings, Timestamp,
+    };
+
+    use super::*;
+
+    /// Why a follower that was ready is not ready after a change.
+    fn unreadiness(change: impl FnOnce(&mut Status)) -> Option<String> {
+        let (cluster, group, node) = (ClusterId(1), GroupId(0), NodeId(1));
+        let identity = Identity { cluster, group, node, incarnation: Incarnation(1) };
+        let config = Config::new(identity, 0, Settings::default()).unwrap();
+        let core = Node::new(config, Recovered::default(), Timestamp(0)).unwrap();
+        let mut raft = core.status();
+        (raft.leader, raft.participation) = (Some(NodeId(2)), Participation::Voter);
+        (raft.applied_index, raft.commit_index_seen) = (LogIndex(40_000), LogIndex(50_000));
+        change(&mut raft);
+        let vitals = Vitals::of(&CoreView {
+            raft: &raft,
+            explanation: &core.explain(Timestamp(0)),
+            has_leader_contact: false,
+            is_storage_stalled: true,
+            is_witness: false,
+            wiped: &[NodeId(3)],
+            full_copies: Some(1),
+        });
+        vitals.problems.into_iter().find(|it| it.kind.fails_readiness()).map(|it| it.text)
+    }
+
+    #[test]
+    fn node_is_ready_when_it_is_admitted_knows_a_leader_and_has_caught_up() {
+        assert_eq!(unreadiness(|_| ()), None);
+        let admitted = Incarnation(7);
+        for (found, expected) in [
+            (unreadiness(|it| it.leader = None), "no leader is known in term 0"),
+            (unreadiness(|it| it.commit_index_seen = LogIndex(50_001)), "10001 committed entries"),
+            (unreadiness(|it| it.applied_index = LogIndex::ZERO), "no entry is applied"),
+            (unreadiness(|it| it.apply_failed_at = Some(LogIndex(7))), "failed at entry 7"),
+            (unreadiness(|it| it.participation = Participation::Removed), "was removed"),
+            (
+                unreadiness(|it| it.participation = Participation::NotAdmitted { admitted }),
+                "has admitted incarnation 7",
+            ),
+        ] {
+            assert!(found.as_ref().is_some_and(|it| it.contains(expected)), "{found:?}");
+        }
+    }
+}

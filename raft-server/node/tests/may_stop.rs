@@ -1,0 +1,189 @@
+//! Whether a member may be stopped now.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+
+use std::collections::BTreeSet;
+
+use raft_core::{MembershipChange, NodeId, Priority};
+use raft_server_node::StopAnswer::{self, CannotTell, No, Yes};
+use raft_server_node::StopVerdict;
+use raft_testkit::Crash;
+use tokio::time::sleep;
+
+use crate::cluster::{A_WHILE, Nodes, begin, led, nodes, write_all};
+use crate::problems::led_site;
+use crate::site::{LONG, Site};
+
+/// Asks at each of these members.
+async fn expect(site: &Site, askers: &[u64], node: u64, answer: StopAnswer, reason: &str) {
+    for at in askers {
+        let verdict = site.nodes[at].may_stop(NodeId(node)).await;
+        assert!(verdict.answer == answer && verdict.reason.contains(reason), "at {at}: {verdict}");
+    }
+}
+
+fn ask(c: &mut Nodes, node: u64) -> StopVerdict {
+    let leader = c.node_handle(1);
+    c.block_on(leader.may_stop(NodeId(node)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_was_stopped_a_moment_ago_holds_up_the_next_until_it_is_back() {
+    let mut site = led_site(&[1, 2, 3], None).await;
+    for node in 1..=3 {
+        expect(&site, &[1, 2, 3], node, Yes, "").await;
+    }
+    expect(&site, &[1, 2], 33, CannotTell, "not a member").await;
+    site.stop(&[3]).await;
+    for node in [2, 1] {
+        expect(&site, &[1, 2], node, No, "needs 2 of 3 voters; node 3 does not respond").await;
+    }
+    expect(&site, &[1, 2], 3, Yes, "nodes 1 and 2").await;
+    let asker = site.nodes[&2].clone();
+    assert_eq!(StopVerdict::until_yes(LONG, || asker.may_stop(NodeId(2))).await.answer, No);
+    let waiting = StopVerdict::until_yes(3 * LONG, || asker.may_stop(NodeId(2)));
+    let back = async {
+        sleep(LONG).await;
+        site.start(3, |it| it).await;
+    };
+    assert!(tokio::join!(waiting, back).0.is_yes());
+}
+
+#[tokio::test(start_paused = true)]
+async fn five_voters_spare_two() {
+    let mut site = led_site(&[1, 2, 3, 4, 5], None).await;
+    site.stop(&[5]).await;
+    expect(&site, &[1, 4], 1, Yes, "nodes 2, 3 and 4").await;
+    site.stop(&[4]).await;
+    expect(&site, &[1, 3], 3, No, "needs 3 of 5").await;
+}
+
+/// Nothing passes between two followers, so no member has noticed the cut.
+#[tokio::test(start_paused = true)]
+async fn leader_is_needed_while_its_followers_do_not_reach_each_other() {
+    let site = led_site(&[1, 2, 3], None).await;
+    site.hub.cut(NodeId(2), NodeId(3));
+    expect(&site, &[1], 1, No, "does not reach node 3").await;
+    expect(&site, &[2, 3], 1, No, "").await;
+    expect(&site, &[1, 3], 2, Yes, "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_is_cut_off_cannot_tell_and_neither_can_a_cluster_without_one() {
+    let mut site = led_site(&[1, 2, 3], None).await;
+    site.part(&[1]);
+    expect(&site, &[1], 2, CannotTell, "no quorum confirms").await;
+    sleep(LONG).await;
+    expect(&site, &[2, 3], 1, Yes, "").await;
+    site.stop(&[2]).await;
+    sleep(LONG).await;
+    expect(&site, &[1, 3], 2, CannotTell, "knows a leader").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_of_one_or_two_spares_only_a_learner() {
+    let mut site = led_site(&[1, 2], None).await;
+    expect(&site, &[1, 2], 2, No, "needs 2 of 2").await;
+    site.change(1, MembershipChange::Demote { node: NodeId(2) }).await;
+    expect(&site, &[1, 2], 1, No, "needs 1 of 1").await;
+    expect(&site, &[1, 2], 2, Yes, "does not vote").await;
+    site.stop(&[2]).await;
+    expect(&site, &[1], 2, Yes, "does not vote").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn split_of_two_sites_leaves_neither_the_witness_nor_the_last_full_copy_to_spare() {
+    let site = led_site(&[1, 2, 3], Some(3)).await;
+    for node in 1..=3 {
+        expect(&site, &[1, 2, 3], node, Yes, "").await;
+    }
+    site.hub.cut(NodeId(1), NodeId(2));
+    expect(&site, &[3, 1], 3, No, "node 2").await;
+    sleep(LONG).await;
+    expect(&site, &[1, 3], 1, No, "last full copy").await;
+    expect(&site, &[1, 3], 2, Yes, "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn voter_on_an_empty_disk_does_not_count() {
+    let mut site = led_site(&[1, 2, 3], None).await;
+    site.wipe(&[3]).await;
+    site.start(3, |it| it).await;
+    expect(&site, &[1, 2], 2, No, "node 3").await;
+    sleep(LONG).await;
+    expect(&site, &[1, 2], 2, No, "node 3 has lost its data").await;
+    expect(&site, &[1], 3, Yes, "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn voter_that_is_about_to_stop_does_not_count() {
+    let site = led_site(&[1, 2, 3], None).await;
+    site.nodes[&3].hand_over().await.unwrap();
+    expect(&site, &[1, 2], 2, No, "node 3: it is about to stop").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_is_needed_if_no_other_voter_campaigns() {
+    let site = led_site(&[1, 2, 3], None).await;
+    for node in [2, 3].map(NodeId) {
+        site.change(1, MembershipChange::SetPriority { node, priority: Priority::NEVER }).await;
+    }
+    expect(&site, &[1, 2], 1, No, "no other voter would campaign").await;
+    expect(&site, &[1, 2], 2, Yes, "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_without_host_messages_cannot_tell() {
+    let mut site = Site::default();
+    site.has_plain_transport = true;
+    site.found(&[1, 2, 3], &[1, 2, 3]).await;
+    sleep(LONG).await;
+    let verdict = site.nodes[&1].may_stop(NodeId(2)).await;
+    assert!(verdict.answer == CannotTell && verdict.has_earlier_release, "{verdict}");
+}
+
+#[test]
+fn voter_whose_log_lags_or_whose_state_machine_hangs_does_not_count() {
+    let stalling =
+        |settings: &mut raft_core::Settings| *settings = raft_server_node::Node::settings();
+    let (mut c, _) = led(nodes(3).config(stalling));
+    c.apply_by_hand(3);
+    write_all(&mut c, ["a"]);
+    c.run_for(LONG);
+    let verdict = ask(&mut c, 2);
+    assert!(verdict.answer == No && verdict.reason.contains("node 3: "), "{verdict}");
+
+    let (mut c, _) = led(nodes(3).config(stalling));
+    write_all(&mut c, ["a"]);
+    c.run_for(A_WHILE);
+    c.disk_by_hand(3);
+    write_all(&mut c, ["b"]);
+    c.run_for(c.status(1).settings.election_timeout_min + A_WHILE);
+    let verdict = ask(&mut c, 2);
+    assert!(
+        verdict.answer == No && verdict.reason.contains("node 3 has not caught up"),
+        "{verdict}"
+    );
+}
+
+/// Node 3 is down and node 2 persists nothing, so the change stays joint.
+#[test]
+fn joint_membership_needs_a_majority_of_both_sides() {
+    let (mut c, leader) = led(nodes(3).spares(2));
+    for node in [4, 5] {
+        c.add_learner(1, node);
+        c.run_for(A_WHILE);
+    }
+    c.crash(3, Crash::KeepAll);
+    c.disk_by_hand(2);
+    let voters = BTreeSet::from([1, 4, 5].map(NodeId));
+    let change = MembershipChange::Set { voters, learners: BTreeSet::new(), nodes: [].into() };
+    let _changing = begin(&mut c, leader.change_membership(change, None));
+    c.run_for(A_WHILE);
+    assert!(c.status(1).membership.is_joint());
+    let verdict = ask(&mut c, 2);
+    assert!(
+        verdict.answer == No && verdict.reason.contains("node 3 does not respond"),
+        "{verdict}"
+    );
+    assert_eq!(ask(&mut c, 4).answer, Yes);
+}
