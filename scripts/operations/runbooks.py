@@ -151,6 +151,8 @@ def lost_disk(book):
     book.nodes[2].shell(f"rm -r {DATA}/log")
     book.nodes[2].refusal("systemctl start raft-server")
     book.shows("the node does not start", book.nodes[2].journal.read_text(), "status=74")
+    book.shows("no other node may be stopped", book.operator.shell("raft-server may-stop 3 || echo code $?"), "code 3")
+    book.step()
     book.step(EXAMPLE_INCARNATION, book.steps(2).strip())
 
 
@@ -159,7 +161,7 @@ def corrupt_store(book):
     book.trial.until("the alarm", 60, lambda: "CORRUPT" in book.operator.shell("raft-server status || true"), 1)
     book.shows("the list names the member", book.step(), "memberID:2 alarm:CORRUPT")
     book.blocks.append(book.blocks.pop(0))
-    book.step()
+    book.steps(2)
     book.step(EXAMPLE_INCARNATION, book.step().strip())
     book.step()
 
