@@ -13,13 +13,17 @@ use crate::host_group::HOST_GROUP;
 pub(crate) const DAMAGE_ADVICE: &str =
     "move the data directory away without deleting it, and join as a new incarnation";
 
+/// What an operator does about a full disk. The log may have the only copy of acknowledged entries.
+const SPACE_ADVICE: &str = "; enlarge the volume or move other files off it, and start again with the same \
+     data directory: its log may have the only copy of recent writes";
+
 /// Why a data directory cannot be opened. The attempt wrote nothing unless the directory was
 /// unlocked, of a supported format and of this node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
     /// An operation on a file failed.
-    #[error("cannot {action} {}: {source}", path.display())]
+    #[error("cannot {action} {}: {source}{}", path.display(), space_advice(source))]
     Io {
         /// The operation.
         action: &'static str,
@@ -99,7 +103,7 @@ pub enum OpenError {
         detail: String,
     },
     /// The database could not be opened.
-    #[error("cannot open the database in {}: {detail}", path.display())]
+    #[error("cannot open the database in {}: {detail}{}", path.display(), space_advice(detail))]
     Database {
         /// Its directory.
         path: PathBuf,
@@ -130,6 +134,12 @@ impl From<DirectoryError> for OpenError {
             DirectoryError::Damaged { path, detail } => Self::Damaged { path, detail },
         }
     }
+}
+
+/// What follows the text of an error: advice if the disk is full, and otherwise nothing. RocksDB passes on the error of the
+/// system only as text.
+pub(crate) fn space_advice(error: &impl ToString) -> &'static str {
+    if error.to_string().contains("No space left") { SPACE_ADVICE } else { "" }
 }
 
 fn holder(pid: Option<u32>) -> String {

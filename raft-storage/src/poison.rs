@@ -6,6 +6,8 @@ use std::sync::OnceLock;
 
 use raft_core::ports::StoreError;
 
+use crate::error::space_advice;
+
 /// The error after which a store refuses all calls: it is unknown what is on disk then.
 #[derive(Debug, Default)]
 pub(crate) struct Poison(OnceLock<String>);
@@ -26,7 +28,7 @@ impl Poison {
     ) -> Result<T, StoreError> {
         if let Err(error) = &outcome {
             let reason = format!("{}: {}", directory.display(), describe(error));
-            tracing::error!(%reason, "the log store stops");
+            tracing::error!(%reason, "the log store stops{}", space_advice(&reason));
             self.0.get_or_init(|| reason);
         }
         outcome

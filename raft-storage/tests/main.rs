@@ -10,4 +10,5 @@ mod long_logs;
 mod setup;
 mod shared_log;
 mod snapshots;
+mod spare_space;
 mod suite;

@@ -118,7 +118,11 @@ impl DirectoryLock {
             file.rewind()?;
             writeln!(file, "{}", std::process::id())
         };
-        write_holder(&mut file).map_err(io_error("write", &path))?;
+        match write_holder(&mut file) {
+            // Only a message needs the id, and the store may be able to free space once it is open.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+            written => written.map_err(io_error("write", &path))?,
+        }
         Ok(Self { file })
     }
 }

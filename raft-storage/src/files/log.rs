@@ -9,7 +9,7 @@ use raft_core::{BrokenMark, LogId, LogIndex, Membership, Persist};
 
 use super::batch::{BatchWriter, Head};
 use super::options::FileLogOptions;
-use super::segment::Segment;
+use super::segment::{Segment, lacks_space};
 use super::shared::Shared;
 use crate::change::{BaseRecord, Change};
 use crate::outline::LogOutline;
@@ -90,16 +90,26 @@ impl Log {
 
     /// Removes the broken mark.
     pub(super) fn mark_fixed(&mut self, shared: &Shared) -> Result<Option<BrokenMark>, StoreError> {
-        let head = Head::Change {
-            base: None,
-            truncate_from: None,
-            hard_state: None,
-            broken: None,
-            is_fixed: true,
-            first: LogIndex::ZERO,
-        };
-        self.write(shared, &head, &Change::default())?;
+        self.write_head(shared, None, true)?;
         Ok(self.broken.take())
+    }
+
+    /// Removes every file that has no entry of the log. It does not wait for the next persist: a node that lacks space may
+    /// make none.
+    pub(super) fn release_spare_space(&mut self, shared: &Shared) -> Result<(), StoreError> {
+        self.remove_unused(shared, 0);
+        if let Some(base) = self.compacted.take() {
+            self.write_head(shared, Some(base), false)?;
+        }
+        self.release(shared);
+        self.remove_unused(shared, 0);
+        let terms = &self.outline.terms;
+        if terms.base() == terms.last() && self.file_bytes > 2 * self.growth_bytes() {
+            self.begin_segment(shared)?;
+            self.release(shared);
+            self.remove_unused(shared, 0);
+        }
+        Ok(())
     }
 
     /// Makes an entry of the log its base: in memory at once, on disk with the next persist.
@@ -116,6 +126,24 @@ impl Log {
         Ok(())
     }
 
+    /// Writes a batch without entries.
+    fn write_head(
+        &mut self,
+        shared: &Shared,
+        base: Option<BaseRecord>,
+        is_fixed: bool,
+    ) -> Result<(), StoreError> {
+        let head = Head::Change {
+            base,
+            truncate_from: None,
+            hard_state: None,
+            broken: None,
+            is_fixed,
+            first: LogIndex::ZERO,
+        };
+        self.write(shared, &head, &Change::default())
+    }
+
     /// Writes a batch with one sync, and then shows its entries to readers.
     fn write(
         &mut self,
@@ -123,7 +151,7 @@ impl Log {
         head: &Head,
         change: &Change<'_>,
     ) -> Result<(), StoreError> {
-        let entries = change.entries.iter().copied();
+        let (entries, growth_bytes) = (change.entries.iter().copied(), self.growth_bytes());
         let batch = self.writer.encode(shared.mark, self.sequence, head, entries)?;
         let segment = self.segments.back().expect("a recovered log has a segment");
         let end = self.offset + batch.len_bytes;
@@ -131,14 +159,16 @@ impl Log {
         if batch.len_bytes >= LARGE_BATCH_BYTES.min(count * LARGE_ENTRY_BYTES) {
             self.zeros_from = self.sequence + BATCHES_WITHOUT_ZEROS;
         }
+        batch.write(segment, self.offset)?;
         // The segments of a longer log are removed again: zeros would double what is written.
         let is_kept = self.segments.len() <= self.options.segments_min;
         if end > self.file_bytes && is_kept && self.sequence >= self.zeros_from {
-            let segment_bytes = self.options.segment_bytes;
-            self.file_bytes = (end + GROWTH_BYTES.min(segment_bytes / 4)).min(segment_bytes);
-            segment.write_zeros(end, self.file_bytes)?;
+            self.file_bytes = (end + growth_bytes).min(self.options.segment_bytes);
+            match segment.write_zeros(end, self.file_bytes) {
+                Err(error) if lacks_space(&error) => self.file_bytes = segment.len_bytes()?,
+                written => written?,
+            }
         }
-        batch.write(segment, self.offset)?;
         segment.sync()?;
         shared.last_sync.record(self.sequence)?;
         let mut index = shared.index();
@@ -156,13 +186,21 @@ impl Log {
         Ok(())
     }
 
-    /// Continues the log in another segment.
+    fn growth_bytes(&self) -> u64 {
+        GROWTH_BYTES.min(self.options.segment_bytes / 4)
+    }
+
+    /// Continues the log in another segment, unless the disk has no space for one. The last file may still have room for a
+    /// vote, or for the new base that frees the others.
     fn begin_segment(&mut self, shared: &Shared) -> Result<(), StoreError> {
         let segment = match self.unused.pop_front() {
             Some(segment) => segment,
             None => {
                 self.next_number += 1;
-                Segment::create(&shared.segments(), self.next_number - 1)?
+                match Segment::create(&shared.segments(), self.next_number - 1) {
+                    Err(error) if lacks_space(&error) => return Ok(()),
+                    created => created?,
+                }
             }
         };
         let head = Head::Beginning {
@@ -171,7 +209,13 @@ impl Log {
             broken: self.broken.clone(),
         };
         let batch = self.writer.encode(shared.mark, self.sequence, &head, iter::empty())?;
-        batch.write(&segment, 0)?;
+        match batch.write(&segment, 0) {
+            Err(error) if lacks_space(&error) => {
+                segment.remove();
+                return Ok(());
+            }
+            written => written?,
+        }
         segment.sync()?;
         // The summary contains the new base.
         self.compacted = None;
@@ -180,7 +224,10 @@ impl Log {
             // Without a sync: it only shows the loss of the next segment.
             let batch =
                 self.writer.encode(shared.mark, self.sequence, &Head::End, iter::empty())?;
-            batch.write(full, self.offset)?;
+            match batch.write(full, self.offset) {
+                Err(error) if lacks_space(&error) => {}
+                written => written?,
+            }
         }
         self.file_bytes = segment.len_bytes()?;
         self.segments.push_back(Arc::new(segment));
@@ -208,7 +255,7 @@ impl Log {
     }
 
     /// Removes all but `kept` of the unused segments.
-    pub(super) fn remove_unused(&mut self, shared: &Shared, kept: usize) {
+    fn remove_unused(&mut self, shared: &Shared, kept: usize) {
         let surplus = ..self.unused.len().saturating_sub(kept);
         let paths: Vec<_> = self.unused.range(surplus).map(|it| it.path().to_owned()).collect();
         let _space = shared.removals.before_removal(&paths);

@@ -101,7 +101,9 @@ impl LogStore for FileLogStore {
 
     fn release_spare_space(&mut self) {
         if let Some(log) = self.log.as_mut().filter(|_| self.shared.poison.check().is_ok()) {
-            log.remove_unused(&self.shared, 1);
+            let outcome = log.release_spare_space(&self.shared);
+            // The next call reports it.
+            let _ = self.shared.poison.on_error(&self.shared.directory, outcome);
         }
     }
 

@@ -117,6 +117,12 @@ impl Segment {
     }
 }
 
+/// Whether a call has failed because the disk is full.
+pub(super) fn lacks_space(error: &StoreError) -> bool {
+    let StoreError::Io { source, .. } = error else { return false };
+    source.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::StorageFull)
+}
+
 fn failed(action: &str, path: &Path, error: io::Error) -> StoreError {
     StoreError::Io { operation: format!("{action} {}", path.display()), source: Box::new(error) }
 }

@@ -82,6 +82,7 @@ mod recover;
 mod summary;
 mod sync_speed;
 mod write;
+mod write_buffer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -111,6 +112,8 @@ pub struct RocksOptions {
     /// means fewer written bytes, more memory and a longer recovery after a crash. The log is summarized
     /// each time that a quarter of this value was written. A persist of 512 KiB, or of a quarter of this value, may go to a
     /// table file at once, and not to the write-ahead log. The other buffers and the cache are sized in proportion.
+    ///
+    /// The buffer is smaller while it would take more than a sixteenth of the free space of the disk.
     pub write_buffer_bytes: usize,
     /// A persist starts a new record once the current one has reached this number of bytes. A read
     /// or truncation in the middle of a record costs as much as the whole record.
@@ -144,6 +147,8 @@ impl Default for RocksOptions {
 pub struct RocksLogStore {
     shared: Arc<Shared>,
     options: RocksOptions,
+    /// The size of the write buffer in force.
+    buffer_bytes: usize,
     /// The state of the log in memory; `None` until recovered.
     log: Option<Log>,
 }
@@ -211,12 +216,23 @@ impl LogStore for RocksLogStore {
         if !log.outline.may_compact(up_to)? {
             return Ok(());
         }
-        let outcome = compact::compact(&self.shared, log, up_to, &self.options);
+        let mut outcome = compact::compact(&self.shared, log, up_to, &self.options);
+        if outcome.is_ok() && self.buffer_bytes < self.options.write_buffer_bytes {
+            outcome = self.shared.fit_write_buffer(&mut self.buffer_bytes, &self.options);
+        }
         self.shared.poison.on_error(&self.shared.directory, outcome)
     }
 
     fn directory(&self) -> Option<&str> {
         self.shared.directory.to_str()
+    }
+
+    fn release_spare_space(&mut self) {
+        if self.shared.poison.check().is_ok() {
+            let outcome = self.shared.fit_write_buffer(&mut self.buffer_bytes, &self.options);
+            // The next call reports it.
+            let _ = self.shared.poison.on_error(&self.shared.directory, outcome);
+        }
     }
 
     fn reader(&self) -> Box<dyn LogReader> {

@@ -11,7 +11,7 @@ use rocksdb::{
 };
 
 use super::incomplete_writes::remove_incomplete_writes;
-use super::{RocksLogStore, RocksOptions, Shared, keys, write};
+use super::{RocksLogStore, RocksOptions, Shared, keys, write, write_buffer};
 use crate::data_directory::Stage;
 use crate::error::OpenError;
 use crate::last_sync::LastSync;
@@ -49,6 +49,8 @@ impl RocksLogStore {
         let (lock, stage) = store_directory(directory).lock(&identity)?;
         let removals = store_directory(directory).removals()?;
         let database = directory.join(DATABASE_DIRECTORY);
+        let buffer_bytes = write_buffer::fitting_bytes(directory, &options);
+        let fitted = RocksOptions { write_buffer_bytes: buffer_bytes, ..options };
         let db = match stage {
             Some(Stage::Ready) => {
                 // Every database has the file `CURRENT`, which names the newest manifest. Without
@@ -59,9 +61,9 @@ impl RocksLogStore {
                         detail: "the database is missing".to_owned(),
                     });
                 }
-                open_database(&database, &options, false)?
+                open_database(&database, &fitted, false)?
             }
-            Some(Stage::Creating) => create_database(directory, &identity, &options)?,
+            Some(Stage::Creating) => create_database(directory, &identity, &fitted)?,
             None if database.exists() => {
                 return Err(OpenError::Damaged {
                     path: directory.to_owned(),
@@ -70,7 +72,7 @@ impl RocksLogStore {
             }
             None => {
                 store_directory(directory).identity_file.write(&identity, Stage::Creating)?;
-                create_database(directory, &identity, &options)?
+                create_database(directory, &identity, &fitted)?
             }
         };
         check_database_owner(directory, &db, &identity)?;
@@ -88,7 +90,7 @@ impl RocksLogStore {
             removals,
             _lock: lock,
         };
-        Ok(Self { shared: Arc::new(shared), options, log: None })
+        Ok(Self { shared: Arc::new(shared), options, buffer_bytes, log: None })
     }
 
     /// The identity of the log in a directory; `None` if there is no log. Writes nothing and

@@ -24,6 +24,7 @@ type Open<S> = fn(&Path) -> Result<S, OpenError>;
 enum Step {
     Persist(Vec<Persist>),
     Compact(LogId),
+    ReleaseSpareSpace,
 }
 
 /// Persists and compactions.
@@ -121,6 +122,11 @@ impl Step {
         match self {
             Self::Persist(changes) => store.persist(changes),
             Self::Compact(up_to) => store.compact(*up_to),
+            Self::ReleaseSpareSpace => {
+                store.release_spare_space();
+                // It reports a failure with the next call.
+                store.persist(&[])
+            }
         }
     }
 }
@@ -159,9 +165,11 @@ fn steps() -> Vec<Step> {
         if log.len() > KEPT {
             log.drain(..log.len() - KEPT);
             steps.push(Step::Compact(log[0]));
+            steps.extend((term % 5 == 0).then_some(Step::ReleaseSpareSpace));
         }
     }
     let LogId { term, index } = *log.last().expect("it is never empty");
+    steps.extend([Step::Compact(LogId { term, index }), Step::ReleaseSpareSpace]);
     // After so many the write-ahead log of RocksDB ends with zeros.
     for next in (index.get() + 1..).take(30) {
         steps.push(Step::Persist(vec![Persist {

@@ -85,7 +85,7 @@ impl Failure {
         let mut source = error.source();
         while let Some(error) = source {
             let text = error.to_string();
-            if !message.ends_with(&text) {
+            if !message.contains(&text) {
                 message = format!("{message}: {text}");
             }
             source = error.source();
@@ -118,6 +118,12 @@ impl Failure {
     pub fn report(&self, variables: &[String]) -> ExitCode {
         let remedy = if self.message.contains("Too many open files") {
             "; raise the limit of open files (`ulimit -Hn`, or LimitNOFILE of a systemd service)"
+        } else if self.code == Exit::Storage as u8
+            && self.message.contains("No space left")
+            && !self.message.contains("enlarge the volume")
+        {
+            "; enlarge the volume or move other files off it, and start again with the same data directory: its log \
+             may have the only copy of recent writes"
         } else {
             ""
         };
