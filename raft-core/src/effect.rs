@@ -264,7 +264,9 @@ pub enum Budget {
     #[error("too many requests have no response yet")]
     Pending,
     /// The disk of a host of many groups, or the disks of too many other voters, have less free space than their reserve.
-    #[error("too little disk space is free: add space, compact logs, or destroy or move groups")]
+    #[error(
+        "too little disk space is free: add space, compact logs, or move groups to other hosts"
+    )]
     DiskSpace,
 }
 

@@ -223,3 +223,23 @@ fn witness_that_declines_keeps_what_a_follower_in_contact_lacks() {
     propose(&mut c, 3);
     c.expect_base(3, 1);
 }
+
+/// A witness on a full disk takes no further entries, so those that it has may never be enough for a step.
+#[test]
+fn witness_that_requests_a_position_gets_one_for_a_few_entries() {
+    let mut c = led_by_node_1(two_and_one());
+    propose(&mut c, 3);
+    c.heartbeat(1);
+    c.deliver_all();
+    c.expect_base(3, 0);
+    c.heartbeat(1);
+    c.send(any().to(3));
+    c.alter(any().to(3), |message| {
+        (message.from, message.to) = (message.to, message.from);
+        let request = TimeoutNowResponse { reason: DeclineReason::NotVoter };
+        message.rpc =
+            Rpc::new(message.term(), Body::TimeoutNowResponse(request)).expect("it has no entries");
+    });
+    c.deliver_all();
+    c.expect_base(3, 4);
+}

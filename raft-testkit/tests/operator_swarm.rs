@@ -25,6 +25,7 @@ fn histories_with_witnesses_keep_the_rules() {
     let first = raft_testkit::WITNESS_SEEDS.start;
     let statistics = OperatorSwarm::of_seeds(first..first + RUNS).run();
     assert!(statistics.count("handovers of witnesses") > 0, "{statistics}");
+    assert!(statistics.count("witnesses that have to shed") > 0, "{statistics}");
 }
 
 #[test]

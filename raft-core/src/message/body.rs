@@ -33,6 +33,7 @@ pub enum Body {
     /// The response of a node that does not campaign. One that campaigns sends vote requests. A follower
     /// whose state machine is being restored to a snapshot sends it without a request, with its responses to
     /// heartbeats: the leader does not transfer its leadership to that node, and does not promote it.
+    /// A witness that is low on disk space sends it too, and with [`DeclineReason::NotVoter`] requests a position.
     TimeoutNowResponse(TimeoutNowResponse),
     /// Requests the read index, for reads at a follower (thesis §6.4).
     ReadIndex(ReadIndex),

@@ -189,14 +189,14 @@ pub trait LogStore: Send + 'static {
     /// When the disk fails, or `up_to` is after the last entry.
     fn compact(&mut self, up_to: LogId) -> Result<(), StoreError>;
 
-    /// The directory of the store's files; by default `None`. A host of many groups watches the free space there, and
-    /// keeps a file named `RESERVE` in it.
+    /// The directory of the store's files; by default `None`. A witness and a host of many groups watch the free space
+    /// there, and keep a file named `RESERVE` in it.
     fn directory(&self) -> Option<&str> {
         None
     }
 
-    /// Frees disk space that the store keeps only for speed. A host of many groups calls this after each write while
-    /// its disk is low on space. The default does nothing.
+    /// Frees disk space that the store keeps only for speed. A witness and a host of many groups call this after each
+    /// write while their disk is low on space. The default does nothing.
     fn release_spare_space(&mut self) {}
 
     /// A reader of durable entries, for use on another thread.

@@ -1,5 +1,7 @@
 //! Hosts that are witnesses in some of their groups.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use raft_core::{GroupId, NodeId};
@@ -132,4 +134,39 @@ async fn witness_that_is_low_on_space_keeps_nothing_for_a_silent_full_member() {
     assert!(witness.status().await.raft.log_bytes < 6 << 20);
     let report = hosts[0].report().await;
     assert!(report.members().any(|it| it.full_copies == Some(1)));
+}
+
+/// No group has enough entries for a step, and no write follows the shortage.
+#[tokio::test]
+async fn witnesses_of_sleeping_groups_shed_their_logs_and_sleep_again() {
+    const GROUPS: u64 = 8;
+    let (hub, free) = (Hub::new(), Arc::new(AtomicU64::new(1 << 40)));
+    let mut hosts = Vec::new();
+    for node in 1..=3 {
+        let free = if node == 3 { Arc::clone(&free) } else { Arc::new(AtomicU64::new(1 << 40)) };
+        let host =
+            builder(&hub, node).reserve_bytes(1 << 30).sleep_after(Duration::from_millis(50));
+        hosts
+            .push(host.free_bytes(move || Ok(free.load(Ordering::Relaxed))).start().await.unwrap());
+    }
+    let start = || Start::empty(voters(1..=2).with_witness(NodeId(3)));
+    for group in 0..GROUPS {
+        hosts[2].create_witness(GroupId(group), start()).await.unwrap();
+        for host in &hosts[..2] {
+            host.create(GroupId(group), start(), Text::default()).await.unwrap();
+        }
+        write(&hosts[0], group, "a").await;
+    }
+    hosts[1].drain(PATIENCE).await.unwrap();
+    hosts[1].shutdown().await;
+    for group in 0..GROUPS {
+        let command = vec![b'a'; 128 << 10].into();
+        member(&hosts[0], group).propose_within(command, PATIENCE).await.unwrap();
+    }
+    let all_sleep = || [0, 2].iter().all(|&host| hosts[host].status().asleep as u64 == GROUPS);
+    until("all sleep", all_sleep).await;
+    assert!(hosts[2].status().log_live_bytes > GROUPS * (128 << 10));
+    free.store(0, Ordering::Relaxed);
+    until("they shed", || hosts[2].status().log_live_bytes < 128 << 10).await;
+    until("all sleep again", all_sleep).await;
 }

@@ -288,6 +288,10 @@ impl NodeBuilder {
     ///
     /// It needs a [snapshot store](Self::snapshots), which only records its kind. With the stores of the other kind, a start
     /// fails with [`StartError::OtherKind`].
+    ///
+    /// It watches the [disk of its snapshot options](SnapshotOptions::disk), or else the [directory](LogStore::directory) of
+    /// its log. While less than the reserve is free, it keeps no entries for a full member that does not respond. It refuses
+    /// entries that do not fit, until its leader lets it drop others.
     #[must_use]
     pub const fn witness(mut self) -> Self {
         self.is_witness = true;
@@ -429,7 +433,7 @@ impl NodeBuilder {
                 return Err(error);
             }
         };
-        let Starter { host, mailbox, counters, snapshots, refusals, .. } = starter;
+        let Starter { host, mailbox, counters, snapshots, refusals, log_room, .. } = starter;
         if let Some(snapshots) = &snapshots {
             snapshots.watch_space(&host);
         }
@@ -458,7 +462,7 @@ impl NodeBuilder {
         let connections = Connections { transport, peers, life };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
-        Box::new(driver.scheduled_by(self.schedule)).start(self.worker, span);
+        Box::new(driver.scheduled_by(self.schedule).within(log_room)).start(self.worker, span);
         handle.follow_agreement();
         Ok(handle)
     }

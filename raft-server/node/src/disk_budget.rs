@@ -34,6 +34,10 @@ impl DiskBudget {
         Some((free_bytes.saturating_sub(self.reserve_bytes), is_low))
     }
 
+    pub(crate) fn free_bytes(&self) -> io::Result<u64> {
+        (self.free_bytes)()
+    }
+
     /// If the space cannot be read, it counts as sufficient.
     pub(crate) fn check(&self, bytes: u64, reserve_bytes: u64) -> Result<(), TooLittleSpace> {
         let free_bytes = match (self.free_bytes)() {

@@ -105,6 +105,7 @@ mod recordings;
 pub mod recovery;
 #[cfg(feature = "quic")]
 mod renewal;
+mod reserve_file;
 mod running_clock;
 mod shared;
 mod shared_flush;
@@ -118,6 +119,7 @@ mod threads;
 pub mod typed;
 mod volume;
 mod witness;
+mod witness_disk;
 
 pub use backup::error::BackupError;
 pub use backup::file::BackupWriter;

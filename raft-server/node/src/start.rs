@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
 use crate::clock::Clock;
+use crate::disk_budget::DiskBudget;
 use crate::error::{BoxError, StartError, StopReason};
 use crate::host::{Host, NodeThread};
 use crate::hosted::{LogOpening, LogReports, Pending};
@@ -35,6 +36,7 @@ use crate::threads::work_queue::WorkQueue;
 use crate::threads::worker::{EndTime, Worker};
 use crate::threads::{Threads, log_reader};
 use crate::witness::{is_witness_by_log, is_witness_store, mark_witness_store};
+use crate::witness_disk::{LogRoom, WitnessDisk};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::start";
@@ -71,6 +73,9 @@ pub(crate) struct Starter {
     pub(crate) snapshots: Option<Arc<Snapshots>>,
     /// That of a witness, which runs like a node without a snapshot store.
     witness_store: Option<Arc<dyn SnapshotStore>>,
+    /// At a witness with a log of its own.
+    pub(crate) log_room: Option<Arc<LogRoom>>,
+    disk: Option<DiskBudget>,
     has_witness_marker: bool,
     identity: Identity,
     compaction: CompactionPolicy,
@@ -96,6 +101,8 @@ impl Starter {
         let mailbox = Arc::new(Mailbox::new(queues));
         let counters = Arc::<Counters>::default();
         let store = snapshots.as_ref().map(|options| Arc::clone(&options.store));
+        let disk = snapshots.as_ref().and_then(|options| options.disk.clone());
+        let log_room = (config.is_witness() && host.pool.is_none()).then(Arc::default);
         let snapshots = snapshots
             .filter(|_| !config.is_witness())
             .map(|options| Snapshots::new(options, Arc::clone(&mailbox), Arc::clone(&counters)));
@@ -108,6 +115,8 @@ impl Starter {
             snapshots: snapshots.map(Arc::new),
             has_witness_marker: store.as_deref().is_some_and(is_witness_store),
             witness_store: store.filter(|_| config.is_witness()),
+            log_room,
+            disk,
             identity: config.identity(),
             compaction: config.compaction,
             end_time: Arc::new(end_time),
@@ -249,18 +258,22 @@ impl Starter {
     ) -> Result<(LogWriter, Pending<OpenedStore>), StartError> {
         let (outcome, receiver) = oneshot::channel();
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
+        let (room, disk) = (self.log_room.clone(), self.disk.clone());
         let worker =
             self.start_worker(NodeThread::Log, move |queue: Arc<WorkQueue<_>>| async move {
                 let recovered = bootstrap::recover(store.as_mut(), bootstrap, applier).await;
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
+                let room = room.filter(|_| recovered.is_ok());
+                let disk = room.and_then(|room| WitnessDisk::open(room, disk, store.as_mut()));
                 // If the start was cancelled, the queue is closed and empty.
                 let _ = outcome.send(recovered);
                 let persister = Persister {
-                    never_blocks: store.never_blocks(),
+                    never_blocks: store.never_blocks() && disk.is_none(),
                     store,
                     mailbox: Arc::clone(&mailbox),
                     counters,
                     persists: Vec::new(),
+                    disk: disk.map(Box::new),
                 };
                 queue.run(Box::new(persister), mailbox).await;
             })?;

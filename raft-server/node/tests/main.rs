@@ -44,4 +44,5 @@ mod threaded;
 mod threads;
 mod transfer;
 mod typed;
+mod witness_space;
 mod witnesses;

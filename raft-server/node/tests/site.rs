@@ -144,6 +144,11 @@ impl Site {
             .expect("the test has provided for it")
     }
 
+    /// Lets many election timeouts of virtual time pass.
+    pub(crate) async fn idle(&self) {
+        sleep(LONG).await;
+    }
+
     pub(crate) async fn stop(&mut self, ids: &[u64]) {
         for id in ids {
             self.nodes.remove(id).expect("the test has provided for it").shutdown().await;

@@ -48,5 +48,6 @@ mod status_watch;
 mod supervisor;
 pub(crate) mod tls_files;
 mod without_udp;
+mod witness_disks;
 mod witnesses;
 mod writers;

@@ -30,7 +30,7 @@ impl PeerSpace {
         let stated = lock(&self.stated);
         let has_quorum = |&level: &SpaceLevel| {
             membership.is_quorum(|voter| {
-                // A witness that is low on space needs further appends: its responses make the leader trim its log.
+                // A witness that is low on space sheds its log, so commands do not use up its reserve.
                 let level =
                     if membership.is_witness(voter) { level.max(SpaceLevel::Low) } else { level };
                 voter == leader || stated.get(&voter).is_some_and(|it| it.0 <= level)

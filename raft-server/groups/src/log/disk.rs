@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft_server_node::Volume;
+use raft_server_node::hosted::ReserveFile;
 use raft_storage::shared_log::SharedLog;
 
-use super::reserve_file::ReserveFile;
 use super::space::{FreesSpace, Space};
 
 /// The log writes about this fraction of the reserve in one batch, and between two samples. Cleaning leaves as much
@@ -94,13 +94,13 @@ impl Disk {
         let (left_bytes, reserve_bytes) = (self.space.free_bytes(), self.space.reserve_bytes);
         if held_bytes > 0 && left_bytes < reserve_bytes / 4 {
             self.file.remove();
-        } else if held_bytes < self.file.bytes && left_bytes >= reserve_bytes / 2 {
+        } else if held_bytes < self.file.bytes() && left_bytes >= reserve_bytes / 2 {
             self.file.create();
         }
     }
 
     fn set_room(&mut self, bytes: u64) {
         self.room_bytes = bytes;
-        self.space.set_free_bytes(bytes.saturating_sub(self.file.bytes));
+        self.space.set_free_bytes(bytes.saturating_sub(self.file.bytes()));
     }
 }

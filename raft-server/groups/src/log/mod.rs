@@ -3,7 +3,6 @@
 mod disk;
 mod group_log;
 mod queue;
-mod reserve_file;
 mod space;
 mod writer;
 

@@ -33,9 +33,19 @@ impl Space {
         self.free_bytes.load(Ordering::Relaxed)
     }
 
-    /// Queued entries count as written: the queues of many groups hold more than a small reserve.
+    /// The weight of the entries that a witness may still append. One burst can exceed a small reserve.
+    pub(crate) fn room_bytes(&self) -> u64 {
+        if !self.is_watched() {
+            u64::MAX
+        } else if self.level() == SpaceLevel::Exhausted {
+            0
+        } else {
+            self.left_bytes().saturating_sub(self.reserve_bytes / 4)
+        }
+    }
+
     pub(crate) fn level(&self) -> SpaceLevel {
-        let left = self.free_bytes().saturating_sub(self.queued_bytes.load(Ordering::Relaxed));
+        let left = self.left_bytes();
         if left < self.reserve_bytes / 2 {
             SpaceLevel::Exhausted
         } else if left < self.reserve_bytes || self.is_low() {
@@ -43,6 +53,11 @@ impl Space {
         } else {
             SpaceLevel::Ample
         }
+    }
+
+    /// Queued entries count as written: the queues of many groups hold more than a small reserve.
+    fn left_bytes(&self) -> u64 {
+        self.free_bytes().saturating_sub(self.queued_bytes.load(Ordering::Relaxed))
     }
 
     pub(super) fn set_free_bytes(&self, bytes: u64) {

@@ -144,7 +144,7 @@ impl fmt::Display for Finding {
             Self::GroupProblem(group, problem) => write!(f, "in group {group}, {problem}"),
             Self::LowOnSpace { free_bytes, reserve_bytes } => write!(
                 f,
-                "the disk has {} free and its reserve is {}, so commands are refused: add space, compact logs, or destroy or move groups",
+                "the disk has {} free and its reserve is {}, so commands are refused: add space, compact logs, or move groups to other hosts",
                 ReadableBytes(*free_bytes),
                 ReadableBytes(*reserve_bytes)
             ),

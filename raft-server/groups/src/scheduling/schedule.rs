@@ -163,6 +163,10 @@ impl Schedule for GroupSchedule {
         self.scheduler.space.level()
     }
 
+    fn room_bytes(&self) -> u64 {
+        self.scheduler.space.room_bytes()
+    }
+
     fn space_level_of_quorum(&self, core: &Node) -> SpaceLevel {
         self.scheduler.watcher.peer_space.of_quorum(self.slot.identity.node, core.membership())
     }

@@ -29,6 +29,7 @@ use super::spare_memory::SpareMemory;
 use super::stored_commit::StoredCommit;
 use super::surroundings::surroundings;
 use super::waiting::Waiting;
+use super::witness_space::WitnessSpace;
 use crate::clock::Clock;
 use crate::error::StopReason;
 use crate::hosted::Schedule;
@@ -79,6 +80,8 @@ pub(crate) struct Driver {
     pub(super) forwarded: ForwardedCommands,
     pub(super) digests: Box<DigestComparison>,
     pub(super) health: HealthWatch,
+    /// `None` unless the node is a witness.
+    pub(super) witness_space: Option<Box<WitnessSpace>>,
     pub(super) handover: Handover,
     pub(super) stored_commit: StoredCommit,
     pub(super) transport: Arc<dyn Transport>,
@@ -140,6 +143,7 @@ impl Driver {
             forwarded: ForwardedCommands::new(true),
             digests: Box::new(DigestComparison::new(Arc::clone(&shared))),
             health: HealthWatch::default(),
+            witness_space: None,
             handover: Handover::default(),
             transport,
             peers: Box::new(peers),
@@ -200,6 +204,7 @@ impl Driver {
         self.step_announcements();
         self.step_replay();
         self.step_stored_commit();
+        self.step_shedding();
         if self.review.is_on
             && let Some(input) =
                 self.snapshots.remove_spare(&self.core, self.now, &mut self.threads)
@@ -305,6 +310,7 @@ impl Driver {
                 Effect::Persist(persist) => {
                     self.shared.journal.on_persist(persist.id, &persist.entries);
                     self.stored_commit.on_persist(&persist);
+                    self.witness_space.iter_mut().for_each(|it| it.on_persist(&persist));
                     self.threads.persist(persist);
                 }
                 Effect::FetchEntries(fetch) => self.threads.read(ReadTask::Fetch(fetch)),

@@ -9,7 +9,9 @@
 use std::time::Duration;
 
 use raft_core::recording::Note;
-use raft_core::{Body, DeclineReason, Input, Message, NodeId, RoleKind, Rpc, TimeoutNowResponse};
+use raft_core::{
+    Body, DeclineReason, Incarnation, Input, Message, NodeId, RoleKind, Rpc, TimeoutNowResponse,
+};
 
 use super::cycle::Driver;
 use super::health_watch::GivingWay;
@@ -20,7 +22,7 @@ use crate::observation::health::Health;
 const TARGET: &str = "raft_server::node::driver::health";
 
 /// How often a node asks for the free space of its disk.
-const SPACE_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const SPACE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Each transfer that fails holds up the writes, so the pause before the next one doubles, so many times.
 const DOUBLINGS_MAX: u32 = 4;
@@ -70,19 +72,25 @@ impl Driver {
             return true;
         }
         self.tell(leader, HealthMessage::Own(self.health.own));
-        let declines = if self.shared.is_witness {
-            // Its leader then has it keep no committed entries.
-            self.is_low_on_space()
-        } else {
-            // Any full member serves more than a witness.
-            !self.core.membership().is_witness(leader)
-                && self.health.declines(leader, &self.core, self.now)
-        };
-        if !declines {
-            return true;
+        // A witness declines only to shed its log. Any full member serves more than a witness that leads.
+        let declines = !self.shared.is_witness
+            && !self.core.membership().is_witness(leader)
+            && self.health.declines(leader, &self.core, self.now);
+        if declines {
+            self.decline(leader, Some(message.from_incarnation), DeclineReason::StorageStalled);
         }
-        let response = TimeoutNowResponse { reason: DeclineReason::StorageStalled };
-        if let Ok(rpc) = Rpc::new(message.term(), Body::TimeoutNowResponse(response)) {
+        !(declines && is_request)
+    }
+
+    /// Sends the leader of this term what a node responds that does not campaign.
+    pub(super) fn decline(
+        &self,
+        leader: NodeId,
+        incarnation: Option<Incarnation>,
+        reason: DeclineReason,
+    ) {
+        let (identity, response) = (self.shared.identity, TimeoutNowResponse { reason });
+        if let Ok(rpc) = Rpc::new(self.core.term(), Body::TimeoutNowResponse(response)) {
             self.counters.messages_sent.add(1);
             self.transport.send(Message {
                 cluster: identity.cluster,
@@ -90,11 +98,10 @@ impl Driver {
                 from: identity.node,
                 from_incarnation: identity.incarnation,
                 to: leader,
-                to_incarnation: Some(message.from_incarnation),
+                to_incarnation: incarnation,
                 rpc,
             });
         }
-        !is_request
     }
 
     /// Takes the messages about health. A leader that is not healthy compares itself with the other voters.
@@ -148,7 +155,10 @@ impl Driver {
         }
     }
 
-    fn is_low_on_space(&mut self) -> bool {
+    pub(super) fn is_low_on_space(&mut self) -> bool {
+        if self.witness_space.as_ref().is_some_and(|space| space.is_short()) {
+            return true;
+        }
         if let Some(schedule) = &self.schedule {
             return schedule.is_low_on_space();
         }
@@ -172,6 +182,11 @@ impl Driver {
             tracing::debug!(target: TARGET, "the health of this node has changed: {own}");
         } else if own == Health::Healthy {
             tracing::info!(target: TARGET, "this node is healthy again");
+        } else if own == Health::LowOnSpace && self.shared.is_witness {
+            tracing::warn!(
+                target: TARGET,
+                "this witness is low on disk space: it keeps no entries for a full member that is down"
+            );
         } else {
             tracing::warn!(target: TARGET, "this node leaves the leadership to healthier voters: {own}");
         }

@@ -26,6 +26,7 @@ mod requests;
 mod restarts;
 mod review;
 mod service_watch;
+mod shedding;
 mod snapshots;
 mod space;
 mod spare_memory;
@@ -36,6 +37,7 @@ mod surroundings;
 mod task;
 mod ticks;
 mod waiting;
+mod witness_space;
 
 pub(crate) use connections::Connections;
 pub(crate) use cycle::Driver;

@@ -11,6 +11,9 @@ use crate::mailbox::{QueuedProposal, busy};
 impl Driver {
     /// Returns false if the core must not get this message. The leader sends its entries again.
     pub(super) fn screen_for_space(&mut self, message: &Message) -> bool {
+        if !self.screen_at_witness(message) {
+            return false;
+        }
         let Some(schedule) = &self.schedule else { return true };
         if let Body::AppendEntries(append) = message.body()
             && schedule.space_level() == SpaceLevel::Exhausted

@@ -13,6 +13,7 @@ impl Driver {
             self.announcements.deadline(),
             self.handover.deadline(),
             self.stored_commit.deadline,
+            self.witness_space.as_ref().and_then(|space| space.deadline),
         ];
         let of_core = if self.is_resting() || self.is_muted() {
             Timestamp(u64::MAX)

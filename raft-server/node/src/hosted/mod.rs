@@ -15,6 +15,8 @@ pub use crate::panic_message::panic_message;
 pub use crate::prefetch::prefetch;
 #[cfg(feature = "quic")]
 pub use crate::quic_options::QuicParts;
+#[doc(hidden)]
+pub use crate::reserve_file::ReserveFile;
 pub use crate::shared_flush::{Flushing, SharedFlush};
 pub use crate::snapshots::gate::{Admission, SnapshotGate};
 pub use crate::snapshots::permits::SnapshotPermits;

@@ -56,6 +56,11 @@ pub trait Schedule: Send {
         SpaceLevel::Ample
     }
 
+    /// The weight of the entries that a witness may still append.
+    fn room_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
     /// At a leader: the best level that the followers of some quorum have.
     fn space_level_of_quorum(&self, _core: &Node) -> SpaceLevel {
         SpaceLevel::Ample

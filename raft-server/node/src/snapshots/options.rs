@@ -23,7 +23,7 @@ pub struct SnapshotOptions {
     pub(crate) store: Arc<dyn SnapshotStore>,
     pub(super) gate: Option<Arc<dyn SnapshotGate>>,
     pub(super) bytes_per_second_max: Option<NonZeroU64>,
-    pub(super) disk: Option<DiskBudget>,
+    pub(crate) disk: Option<DiskBudget>,
     /// `None` in a single node.
     pub(super) permits: Option<Arc<SnapshotPermits>>,
 }
@@ -61,7 +61,7 @@ impl SnapshotOptions {
     /// Captures, receives and restores a snapshot only while `free_bytes`, which returns the free
     /// space of the disk, exceeds what that needs by `reserve_bytes`. If the space cannot be read,
     /// it counts as sufficient. While less than the reserve is free, the node leaves the leadership to
-    /// [healthier](crate::Health) voters.
+    /// [healthier](crate::Health) voters, and a [witness](crate::NodeBuilder::witness) sheds its log.
     ///
     /// While a follower receives a snapshot and catches up after it, a leader keeps its log for it as
     /// long as that takes less than what is free beyond the reserve

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use raft_core::ports::{LogStore, StoreError};
-use raft_core::{Entry, LogId, Persist};
+use raft_core::{Entry, LogId, Payload, Persist};
 use raft_inline_tasks::then_poll_woken;
 
 use super::executor::{BatchSize, Executor};
@@ -13,6 +13,7 @@ use crate::error::StopReason;
 use crate::log_task::LogTask;
 use crate::mailbox::Mailbox;
 use crate::observation::counters::{Counters, LogWrite};
+use crate::witness_disk::WitnessDisk;
 
 /// After a larger write more work is likely to wait, and this thread leaves the consequences to the runtime.
 const INLINE_BYTES_MAX: u64 = 16 << 10;
@@ -23,8 +24,10 @@ pub(crate) struct Persister {
     pub(crate) never_blocks: bool,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<Counters>,
-    /// Empty between batches.
+    /// Empty between batches, unless they wait for disk space.
     pub(crate) persists: Vec<Persist>,
+    /// `None` unless the node is a witness whose disk is known.
+    pub(crate) disk: Option<Box<WitnessDisk>>,
 }
 
 impl Executor<LogTask> for Persister {
@@ -34,10 +37,20 @@ impl Executor<LogTask> for Persister {
         for task in batch.drain(..) {
             match task {
                 LogTask::Persist(persist) => self.persists.push(persist),
+                // The driver of a witness has the free space read.
+                LogTask::Compact(LogId::ORIGIN) => {}
                 LogTask::Compact(up_to) => compact_to = Some(up_to),
             }
         }
-        self.write(compact_to).map_err(|error| StopReason::Storage(Arc::new(error)))
+        let written = match self.disk.take() {
+            Some(mut disk) => {
+                let written = self.write_within(&mut disk, compact_to);
+                self.disk = Some(disk);
+                written
+            }
+            None => self.write(compact_to),
+        };
+        written.map_err(|error| StopReason::Storage(Arc::new(error)))
     }
 
     fn never_blocks(&self) -> bool {
@@ -57,6 +70,28 @@ impl Executor<LogTask> for Persister {
 }
 
 impl Persister {
+    /// As [`write`](Self::write), at a witness. Changes that do not fit wait for a later batch, as on a stalled disk. So the
+    /// compaction comes first: it removes only entries that are durable, and may make room.
+    fn write_within(
+        &mut self,
+        disk: &mut WitnessDisk,
+        compact_to: Option<LogId>,
+    ) -> Result<(), StoreError> {
+        let entries = self.persists.iter().flat_map(|persist| &persist.entries);
+        let entry_bytes = entries.map(Entry::weight_bytes).sum();
+        disk.prepare(entry_bytes);
+        if let Some(up_to) = compact_to {
+            self.store.compact(up_to)?;
+            disk.relieve(&mut *self.store);
+        }
+        if disk.fits(command_bytes(&self.persists)) {
+            self.write(None)?;
+            disk.on_written(entry_bytes);
+        }
+        disk.relieve(&mut *self.store);
+        Ok(())
+    }
+
     /// Makes all changes durable with one call and one sync, reports that, and then compacts.
     /// Messages wait for the changes and nothing waits for a compaction. It may follow later
     /// changes: none of them removes a compacted entry, unless it resets the log past it.
@@ -83,4 +118,12 @@ impl Persister {
         }
         compact_to.map_or(Ok(()), |up_to| self.store.compact(up_to))
     }
+}
+
+/// The weight of the commands that a store writes for these changes. It skips those that a later reset removes.
+fn command_bytes(persists: &[Persist]) -> u64 {
+    let removes_all = |it: &Persist| it.reset.as_ref().is_some_and(|it| !it.keeps_later_entries);
+    let written = &persists[persists.iter().rposition(removes_all).unwrap_or(0)..];
+    let entries = written.iter().flat_map(|persist| &persist.entries);
+    entries.filter(|it| matches!(it.payload, Payload::Command(_))).map(Entry::weight_bytes).sum()
 }

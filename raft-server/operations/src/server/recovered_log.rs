@@ -62,6 +62,14 @@ impl LogStore for RecoveredLog {
         self.store.compact(up_to)
     }
 
+    fn directory(&self) -> Option<&str> {
+        self.store.directory()
+    }
+
+    fn release_spare_space(&mut self) {
+        self.store.release_spare_space();
+    }
+
     fn reader(&self) -> Box<dyn LogReader> {
         self.store.reader()
     }

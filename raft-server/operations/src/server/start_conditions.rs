@@ -37,9 +37,21 @@ pub fn warnings(config: &Config) -> Vec<String> {
 pub fn little_space(config: &Config) -> Option<String> {
     let reserves_log = config.new_log_store() == LogStoreKind::RocksDb
         && !config.data_dir.join(LOG_DIRECTORY).exists();
-    let log_bytes = if reserves_log { FIRST_LOG_BYTES } else { 0 };
     let free_bytes = space::free_bytes(ownership::existing(&config.data_dir)?).ok()?;
+    // The write buffer is at most a sixteenth of the free space, and its write-ahead log a tenth larger.
+    let log_bytes = if reserves_log { FIRST_LOG_BYTES.min(free_bytes / 14) } else { 0 };
     let reserve_bytes = config.storage_reserve_bytes;
+    if config.is_witness() {
+        return (free_bytes < reserve_bytes).then(|| {
+            format!(
+                "the disk of {} has {} free, and this witness keeps no entries for a full member that is down while \
+                 less than storage_reserve_bytes ({}) is free: add space, and keep the data directory",
+                config.data_dir.display(),
+                ReadableBytes(free_bytes),
+                ReadableBytes(reserve_bytes)
+            )
+        });
+    }
     (reserve_bytes > 0 && free_bytes < reserve_bytes.saturating_add(log_bytes)).then(|| {
         let log = if log_bytes > 0 {
             format!(", of which the log takes {} at once", ReadableBytes(log_bytes))

@@ -1,9 +1,9 @@
-//! The two rules that need time: histories that meet yield or raise an alert, and a healthy majority serves.
+//! The rules that need time: histories that meet yield or raise an alert, a healthy majority serves, and witnesses shed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_core::{Incarnation, Status};
+use raft_core::{Incarnation, LogIndex, RoleKind, Status};
 use raft_server_node::{HistoryId, HistoryStatus};
 use tokio::time::sleep;
 
@@ -12,6 +12,7 @@ use super::site::{Member, Site};
 pub(super) const YIELD_OR_ALERT: &str =
     "of two histories that meet one yields, or both raise an alert";
 const MAJORITY_SERVES: &str = "a healthy majority serves";
+const WITNESSES_SHED: &str = "a witness that is low on space sheds its log";
 
 /// The time that nodes have for a duty, on a good network.
 const DUTY_TIME_MAX: Duration = Duration::from_secs(20);
@@ -32,6 +33,7 @@ impl Site {
     /// Waits until the members that run have done what the rules require. All links work meanwhile.
     pub(super) async fn await_duties(&self) {
         let (mut lengths, mut since) = (BTreeMap::new(), BTreeMap::new());
+        let mut commits = BTreeMap::new();
         while self.shared.violation().is_none() {
             let (all, now) = (self.look().await, self.shared.elapsed());
             let mut duties = Vec::new();
@@ -41,6 +43,7 @@ impl Site {
                 duties.extend(group.iter().filter_map(|other| self.meeting(one, other, &group)));
                 duties.extend(self.service(one, &group, &mut lengths));
                 duties.extend(self.founding(one, &group));
+                duties.extend(self.shedding(one, &group, &mut commits));
             }
             if duties.is_empty() {
                 return;
@@ -92,6 +95,34 @@ impl Site {
         let length = self.state().ledger.length(history);
         (is_healthy && *lengths.entry(history).or_insert(length) == length)
             .then(|| (MAJORITY_SERVES, format!("history {history} acknowledges no write")))
+    }
+
+    /// A voting witness that is low on space drops what it had committed when it was first seen, which `commits` has. It needs a
+    /// full voter as its leader, and no full member that runs may lack those entries.
+    fn shedding(
+        &self,
+        one: &Seen,
+        group: &[&Seen],
+        commits: &mut BTreeMap<Member, LogIndex>,
+    ) -> Option<Duty> {
+        let (node, commit) =
+            (one.member.node, *commits.entry(one.member).or_insert(one.raft.commit_index));
+        let leader = &group.iter().find(|it| Some(it.member.node) == one.raft.leader)?.raft;
+        let has = |it: &&Seen| {
+            leader.progress.get(&it.member.node).is_none_or(|it| it.match_index >= commit)
+        };
+        let is_due = self.is_low_on_space(one.member)
+            && (leader.role, leader.term) == (RoleKind::Leader, one.raft.term)
+            && leader.membership.full_voters().any(|voter| voter == leader.node)
+            && leader.membership.is_voter(node)
+            && leader.membership.incarnation(node) == Some(one.incarnation)
+            && leader.commit_index >= commit
+            && group.iter().all(has);
+        if is_due {
+            self.count("witnesses that have to shed");
+        }
+        (is_due && one.raft.first_index <= commit)
+            .then(|| (WITNESSES_SHED, format!("{} keeps entry {commit}", one.member)))
     }
 
     /// Founders that were all set up in one step begin a history. Implicit ones need not, if another member names one of them

@@ -18,6 +18,7 @@ use super::site::{Configuration, Creation, Member, Process, Site};
 use crate::simulation::Port;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
+const RESERVE_BYTES: u64 = 1 << 30;
 const STARTS: &str = "nodes start again";
 
 /// What a process starts from.
@@ -100,7 +101,10 @@ impl Site {
             .token(&configuration.token.to_string())
             .peers(self.peers(&configuration.founders))
             .store(log)
-            .snapshots(SnapshotOptions::shared(snapshots.of_group(group, incarnation)?))
+            .snapshots(self.measuring(
+                member,
+                SnapshotOptions::shared(snapshots.of_group(group, incarnation)?),
+            ))
             .simulated(machine.with(Listener(Arc::downgrade(self), member)))
             .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
         builder = if self.is_witness(member) {
@@ -244,6 +248,11 @@ impl Site {
         } else if !matches!(reason, StopReason::Shutdown) {
             self.violate("only faults stop nodes", &format!("{member}: {reason:?}"));
         }
+    }
+
+    fn measuring(&self, member: Member, options: SnapshotOptions) -> SnapshotOptions {
+        let is_low = self.is_low_on_space(member);
+        if is_low { options.disk(RESERVE_BYTES, || Ok(RESERVE_BYTES / 2)) } else { options }
     }
 
     fn peers(&self, founders: &BTreeSet<NodeId>) -> Vec<PeerAddress> {

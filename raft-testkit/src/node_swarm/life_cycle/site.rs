@@ -31,6 +31,8 @@ pub(super) struct Setup {
     /// Whether the operator puts back old copies of directories.
     pub(super) has_old_copies: bool,
     pub(super) has_witnesses: bool,
+    /// Whether the disks of the witnesses have less than their reserve.
+    pub(super) has_little_space: bool,
     pub(super) first_election: FirstElection,
     /// Whether a founder lists all machines as peers, or only the founders.
     pub(super) lists_all: bool,
@@ -109,6 +111,7 @@ impl Setup {
             has_hosts: seed % 3 == 2,
             has_old_copies: seed % 5 == 4,
             has_witnesses: WITNESS_SEEDS.contains(&seed),
+            has_little_space: WITNESS_SEEDS.contains(&seed) && seed % 4 == 1,
             first_election: shared.random(|prng| *prng.pick(&elections)),
             lists_all: shared.one_in(2),
             established_after: shared.one_in(4).then(|| shared.millis(0..20_000)),
@@ -142,6 +145,11 @@ impl Site {
         let of_group =
             |group| self.machines.ids().into_iter().map(move |node| Member { node, group });
         self.groups().flat_map(of_group).collect()
+    }
+
+    /// The other member of a host would have no space for its snapshots.
+    pub(super) const fn is_low_on_space(&self, member: Member) -> bool {
+        self.setup.has_little_space && !self.setup.has_hosts && self.is_witness(member)
     }
 
     /// A host is a witness in at most one of its groups.

@@ -248,7 +248,7 @@ impl Leader {
     ) {
         match reason {
             DeclineReason::StorageStalled => self.replication.on_declined(state, from),
-            DeclineReason::NotVoter => {}
+            DeclineReason::NotVoter => self.replication.on_position_request(state, from),
         }
         self.transfer.on_declined(state, from, reason);
     }

@@ -27,12 +27,24 @@ impl Replication {
     #[inline]
     pub(in crate::role::leader) fn send_positions(&mut self, state: &mut NodeState) {
         if self.progress.values().any(|progress| progress.is_witness) {
-            self.send_due_positions(state);
+            self.send_due_positions(state, None);
+        }
+    }
+
+    /// A witness needs its space now. It gets a position however little that frees, and even if it got the same one before:
+    /// that may be lost, and a witness that refuses entries causes no later one.
+    pub(in crate::role::leader) fn on_position_request(
+        &mut self,
+        state: &mut NodeState,
+        from: NodeId,
+    ) {
+        if self.progress.get(&from).is_some_and(|progress| progress.is_witness) {
+            self.send_due_positions(state, Some(from));
         }
     }
 
     #[inline(never)]
-    fn send_due_positions(&mut self, state: &mut NodeState) {
+    fn send_due_positions(&mut self, state: &mut NodeState, requester: Option<NodeId>) {
         let spare = self.last_spare(state);
         let mut due = Vec::new();
         for (&peer, progress) in self.progress.iter_mut() {
@@ -51,12 +63,15 @@ impl Replication {
                 continue;
             };
             let (last, round) = (LogId::new(term, index), self.round);
+            let is_requested = requester == Some(peer) && index > LogIndex::ZERO;
             if let ReplicationMode::Snapshot(snapshot) = &mut progress.mode {
                 if !snapshot.is_due(state.now()) {
                     continue;
                 }
                 snapshot.stage = Stage::Installing { last, round: round.next() };
-            } else if spare.is_none() || !is_worth_sending(state, progress.position, index) {
+            } else if spare.is_none()
+                || !(is_requested || is_worth_sending(state, progress.position, index))
+            {
                 continue;
             }
             progress.position = progress.position.max(index);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// The name by which log filters select this file.
-const TARGET: &str = "raft_server::groups::log";
+const TARGET: &str = "raft_server::node::reserve_file";
 
 const NAME: &str = "RESERVE";
 /// Cleaning may copy a whole segment, and the batch that ends it, before it frees a file.
@@ -12,14 +12,16 @@ const BYTES_MAX: u64 = 64 << 20;
 
 /// The default has no file.
 #[derive(Debug, Default)]
-pub(super) struct ReserveFile {
+pub struct ReserveFile {
     path: PathBuf,
     /// Zero if there never is a file.
-    pub(super) bytes: u64,
+    bytes: u64,
 }
 
 impl ReserveFile {
-    pub(super) fn new(directory: &Path, reserve_bytes: u64) -> Self {
+    /// For the log in this directory. It is as large as the reserve, within a limit, and is not created yet.
+    #[must_use]
+    pub fn new(directory: &Path, reserve_bytes: u64) -> Self {
         let file = Self { path: directory.join(NAME), bytes: reserve_bytes.min(BYTES_MAX) };
         if file.held_bytes() != file.bytes {
             file.remove();
@@ -27,23 +29,31 @@ impl ReserveFile {
         file
     }
 
+    /// The size that it has when it exists.
+    #[must_use]
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Reads the length of the file: an operator may have removed it.
-    pub(super) fn held_bytes(&self) -> u64 {
+    #[must_use]
+    pub fn held_bytes(&self) -> u64 {
         fs::metadata(&self.path).map_or(0, |metadata| metadata.len())
     }
 
-    pub(super) fn create(&mut self) {
+    /// Creates the file, if the disk has the space.
+    pub fn create(&mut self) {
         let Err(error) = allocate(&self.path, self.bytes) else { return };
         self.remove();
         if error.kind() != io::ErrorKind::StorageFull {
             let path = self.path.display();
-            tracing::warn!(target: TARGET, %path, %error, "the host runs without a reserve file");
+            tracing::warn!(target: TARGET, %path, %error, "the log runs without a reserve file");
             self.bytes = 0;
         }
     }
 
     /// A failure shows in [`held_bytes`](Self::held_bytes).
-    pub(super) fn remove(&self) {
+    pub fn remove(&self) {
         let _ = fs::remove_file(&self.path);
     }
 }
