@@ -128,3 +128,25 @@ async fn groups_do_not_fill_the_disk_and_destroying_them_frees_it_when_it_is_ful
     write(&host, 0, "b").await;
     host.shutdown().await;
 }
+
+#[tokio::test]
+async fn small_write_gets_the_space_of_the_reserve_file_after_another_program_has_filled_the_disk()
+{
+    let (directory, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(AMPLE)));
+    let options = FileLogOptions { segment_bytes: 128 << 10, segments_min: 8 };
+    let (store, _) =
+        FileLogStore::open_host(directory.path(), CLUSTER, NodeId(1), options).unwrap();
+    let measured = Arc::clone(&free);
+    let measure = move || Ok(measured.load(Ordering::Relaxed));
+    let builder = builder(&Hub::new(), 1).store(store).reserve_bytes(RESERVE).free_bytes(measure);
+    let host = builder.start().await.unwrap();
+    create(slice::from_ref(&host), 0..1).await;
+    write(&host, 0, "a").await;
+    let reserve_file = directory.path().join("RESERVE");
+    assert!(reserve_file.exists());
+    free.store(0, Ordering::Relaxed);
+    // It is refused if the periodic measurement comes first.
+    let outcome = member(&host, 0).propose("b".into()).await;
+    assert!(lacks_space(&outcome) || !reserve_file.exists());
+    host.shutdown().await;
+}

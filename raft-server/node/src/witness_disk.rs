@@ -16,8 +16,6 @@ use crate::volume::Volume;
 const KEPT_BYTES_MAX: u64 = 4 << 20;
 /// For votes and new bases, after another program has filled the disk.
 const RESERVE_FILE_BYTES: u64 = 1 << 20;
-/// The free space is read after so many bytes of entries. They fit into the space of the reserve file.
-const UNSAMPLED_BYTES_MAX: u64 = 64 << 10;
 
 /// What the driver and the thread of the log tell each other.
 #[derive(Debug, Default)]
@@ -50,7 +48,6 @@ pub(crate) struct WitnessDisk {
     of_log: Option<DiskBudget>,
     file: ReserveFile,
     free_bytes: u64,
-    unsampled_bytes: u64,
     is_low: bool,
 }
 
@@ -70,7 +67,6 @@ impl WitnessDisk {
             of_log: of_directory.or_else(|| chosen.filter(|_| !store.never_blocks())),
             file: directory.map(|it| ReserveFile::new(&it, RESERVE_FILE_BYTES)).unwrap_or_default(),
             free_bytes: 0,
-            unsampled_bytes: 0,
             is_low: false,
         };
         disk.sample();
@@ -79,14 +75,10 @@ impl WitnessDisk {
         Some(disk)
     }
 
-    /// Comes before each change of the store, with the weight of its entries.
-    pub(crate) fn prepare(&mut self, entry_bytes: u64) {
-        self.unsampled_bytes += entry_bytes;
-        let is_due = self.room.is_sample_due.swap(false, Ordering::Relaxed);
-        if is_due || entry_bytes == 0 || self.is_low || self.unsampled_bytes >= UNSAMPLED_BYTES_MAX
-        {
-            self.sample();
-        }
+    /// Comes before each change of the store, however small: another program may have filled the disk since the last one.
+    pub(crate) fn prepare(&mut self) {
+        self.room.is_sample_due.store(false, Ordering::Relaxed);
+        self.sample();
     }
 
     /// Whether commands of this weight can be written. The driver has admitted them, but another program may have taken the
@@ -124,7 +116,6 @@ impl WitnessDisk {
             self.free_bytes = free_bytes.saturating_sub(self.file.bytes());
         }
         self.is_low = self.budget.sample(self.is_low).is_some_and(|(_, is_low)| is_low);
-        self.unsampled_bytes = 0;
     }
 
     /// Space that cannot be read counts as sufficient.

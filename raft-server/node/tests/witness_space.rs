@@ -151,3 +151,16 @@ async fn witness_without_space_keeps_the_only_copy_until_a_full_member_leads() {
     world.site.idle().await;
     assert_eq!(world.kept_commands(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn small_write_waits_after_another_program_has_filled_the_disk() {
+    let mut world = World::found().await;
+    world.site.stop(&[2]).await;
+    assert!(world.write(1).await);
+    world.site.idle().await;
+    world.space.store(0, Ordering::Relaxed);
+    assert!(!world.write(1).await);
+    world.expect_running_witness().await;
+    world.space.store(DISK_BYTES, Ordering::Relaxed);
+    assert!(world.write(1).await);
+}

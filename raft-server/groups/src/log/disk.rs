@@ -10,7 +10,7 @@ use raft_storage::shared_log::SharedLog;
 
 use super::space::{FreesSpace, Space};
 
-/// The log writes about this fraction of the reserve in one batch, and between two samples. Cleaning leaves as much
+/// The log writes about this fraction of the reserve in one batch. Cleaning leaves as much
 /// free, for votes and tombstones.
 const RESERVE_PARTS: u64 = 16;
 /// The most free space that the log cleaner leaves to other writes.
@@ -36,7 +36,6 @@ pub(crate) struct Disk {
     file: ReserveFile,
     /// What the log can still write, including the space of the reserve file.
     room_bytes: u64,
-    unsampled_bytes: u64,
 }
 
 impl Disk {
@@ -54,7 +53,6 @@ impl Disk {
             measure: measure.filter(|_| reserve_bytes > 0),
             file: directory.map(|it| ReserveFile::new(it, reserve_bytes)).unwrap_or_default(),
             room_bytes: u64::MAX,
-            unsampled_bytes: 0,
         };
         disk.sample(0);
         disk
@@ -66,16 +64,11 @@ impl Disk {
         if self.space.is_watched() { bytes } else { u64::MAX }
     }
 
-    /// Counts a batch that is about to be written.
+    /// Counts a batch that is about to be written. Another program may have filled the disk since the last one, and only a
+    /// sample frees the space of the reserve file.
     pub(super) fn before_write(&mut self, bytes: u64) {
-        if self.measure.is_none() || bytes == 0 {
-            return;
-        }
-        self.unsampled_bytes += bytes;
-        if self.space.is_low() || self.unsampled_bytes >= self.space.reserve_bytes / RESERVE_PARTS {
+        if bytes > 0 {
             self.sample(bytes);
-        } else {
-            self.set_room(self.room_bytes.saturating_sub(bytes));
         }
     }
 
@@ -90,7 +83,6 @@ impl Disk {
         let Some(measure) = &self.measure else { return };
         let (free_bytes, held_bytes) = (measure().unwrap_or(u64::MAX), self.file.held_bytes());
         self.set_room(free_bytes.saturating_add(held_bytes).saturating_sub(write_bytes));
-        self.unsampled_bytes = 0;
         let (left_bytes, reserve_bytes) = (self.space.free_bytes(), self.space.reserve_bytes);
         if held_bytes > 0 && left_bytes < reserve_bytes / 4 {
             self.file.remove();

@@ -79,7 +79,7 @@ impl Persister {
     ) -> Result<(), StoreError> {
         let entries = self.persists.iter().flat_map(|persist| &persist.entries);
         let entry_bytes = entries.map(Entry::weight_bytes).sum();
-        disk.prepare(entry_bytes);
+        disk.prepare();
         if let Some(up_to) = compact_to {
             self.store.compact(up_to)?;
             disk.relieve(&mut *self.store);
