@@ -164,3 +164,14 @@ async fn small_write_waits_after_another_program_has_filled_the_disk() {
     world.space.store(DISK_BYTES, Ordering::Relaxed);
     assert!(world.write(1).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn append_that_exceeds_the_room_of_an_empty_log_is_taken_in_parts() {
+    let mut world = World::found().await;
+    world.site.stop(&[2]).await;
+    // That is room for two commands.
+    world.space.store(200 << 10, Ordering::Relaxed);
+    world.site.idle().await;
+    assert!(world.write(10).await);
+    world.expect_running_witness().await;
+}

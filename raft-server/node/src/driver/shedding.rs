@@ -31,7 +31,8 @@ impl Driver {
         self
     }
 
-    /// Returns false for commands that do not fit. The leader sends them again. Heartbeats pass, so it keeps its quorum.
+    /// Returns false for commands that do not all fit, and appends the first ones that do: the leader sends the others again,
+    /// and never makes an append smaller. Heartbeats pass, so it keeps its quorum.
     pub(super) fn screen_at_witness(&mut self, message: &Message) -> bool {
         let Some(space) = &mut self.witness_space else { return true };
         if let Body::InstallSnapshot(position) = message.body()
@@ -47,10 +48,17 @@ impl Driver {
         }
         let of_host = || self.schedule.as_ref().map_or(u64::MAX, |it| it.room_bytes());
         let room_bytes = space.room.as_ref().map_or_else(of_host, |room| room.bytes());
-        let bytes: u64 = entries.iter().map(Entry::weight_bytes).sum();
-        if bytes <= room_bytes.saturating_sub(space.unsubmitted_bytes) {
+        let count = count_fitting(entries, room_bytes.saturating_sub(space.unsubmitted_bytes));
+        if count == entries.len() {
             space.set_refused_at(None);
             return true;
+        }
+        if count > 0
+            && let Ok(slice) = LogSlice::new(append.prev(), entries.part(0..count))
+        {
+            let (commit, round) = (append.commit, append.round);
+            self.step_append_instead(message, AppendEntries { slice, commit, round });
+            return false;
         }
         // The room counts waiting entries generously, so a burst alone is no reason to give up a copy.
         if self.core.persisted_index() == self.core.last_log().index {
@@ -122,11 +130,26 @@ impl Driver {
     fn commit_to_position(&mut self, message: &Message, position: &InstallSnapshot) {
         let InstallSnapshot { last, round, .. } = *position;
         let append = AppendEntries { slice: LogSlice::empty(last), commit: last.index, round };
-        if last.index > self.core.commit_index()
-            && self.core.term_at(last.index) == Some(last.term)
-            && let Ok(rpc) = Rpc::new(message.term(), Body::AppendEntries(append))
+        if last.index > self.core.commit_index() && self.core.term_at(last.index) == Some(last.term)
         {
+            self.step_append_instead(message, append);
+        }
+    }
+
+    /// Steps the core with an append that the sender of this message could have sent.
+    fn step_append_instead(&mut self, message: &Message, append: AppendEntries) {
+        if let Ok(rpc) = Rpc::new(message.term(), Body::AppendEntries(append)) {
             self.step(Input::Message(Message { rpc, ..*message }));
         }
     }
+}
+
+/// How many of the first entries have at most this weight together.
+fn count_fitting(entries: &[Entry], room_bytes: u64) -> usize {
+    let mut bytes = 0_u64;
+    let fits = |entry: &&Entry| {
+        bytes += entry.weight_bytes();
+        bytes <= room_bytes
+    };
+    entries.iter().take_while(fits).count()
 }
