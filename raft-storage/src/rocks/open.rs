@@ -50,7 +50,6 @@ impl RocksLogStore {
         let removals = store_directory(directory).removals()?;
         let database = directory.join(DATABASE_DIRECTORY);
         let buffer_bytes = write_buffer::fitting_bytes(directory, &options);
-        let fitted = RocksOptions { write_buffer_bytes: buffer_bytes, ..options };
         let db = match stage {
             Some(Stage::Ready) => {
                 // Every database has the file `CURRENT`, which names the newest manifest. Without
@@ -61,9 +60,9 @@ impl RocksLogStore {
                         detail: "the database is missing".to_owned(),
                     });
                 }
-                open_database(&database, &fitted, false)?
+                open_database(&database, &options, buffer_bytes, false)?
             }
-            Some(Stage::Creating) => create_database(directory, &identity, &fitted)?,
+            Some(Stage::Creating) => create_database(directory, &identity, &options, buffer_bytes)?,
             None if database.exists() => {
                 return Err(OpenError::Damaged {
                     path: directory.to_owned(),
@@ -72,7 +71,7 @@ impl RocksLogStore {
             }
             None => {
                 store_directory(directory).identity_file.write(&identity, Stage::Creating)?;
-                create_database(directory, &identity, &fitted)?
+                create_database(directory, &identity, &options, buffer_bytes)?
             }
         };
         check_database_owner(directory, &db, &identity)?;
@@ -129,9 +128,10 @@ fn create_database(
     directory: &Path,
     identity: &Identity,
     options: &RocksOptions,
+    buffer_bytes: usize,
 ) -> Result<DB, OpenError> {
     let database = directory.join(DATABASE_DIRECTORY);
-    let db = open_database(&database, options, true)?;
+    let db = open_database(&database, options, buffer_bytes, true)?;
     let record = keys::encode(keys::IDENTITY, &(FORMAT, identity));
     db.put_opt(keys::IDENTITY, record, &write::synced())
         .map_err(|error| failed(&database, error))?;
@@ -178,7 +178,13 @@ fn warn_of_slow_checksums() {
     }
 }
 
-fn open_database(path: &Path, options: &RocksOptions, create: bool) -> Result<DB, OpenError> {
+/// `buffer_bytes` is the write buffer that fits the disk. The cache takes no space there, and follows the options.
+fn open_database(
+    path: &Path,
+    options: &RocksOptions,
+    buffer_bytes: usize,
+    create: bool,
+) -> Result<DB, OpenError> {
     warn_of_slow_checksums();
     if path.exists() {
         remove_incomplete_writes(path)?;
@@ -191,8 +197,8 @@ fn open_database(path: &Path, options: &RocksOptions, create: bool) -> Result<DB
     // The index of each open file is in memory, with a key for each block.
     tables.set_block_size(32 << 10);
     let families = [
-        (rocksdb::DEFAULT_COLUMN_FAMILY_NAME, small_records_options(options)),
-        (keys::LOG_FAMILY, log_options(options)),
+        (rocksdb::DEFAULT_COLUMN_FAMILY_NAME, small_records_options(buffer_bytes)),
+        (keys::LOG_FAMILY, log_options(buffer_bytes)),
     ];
     let families = families.map(|(name, mut family)| {
         family.set_block_based_table_factory(&tables);
@@ -247,28 +253,28 @@ fn database_options() -> Options {
     options
 }
 
-fn small_records_options(chosen: &RocksOptions) -> Options {
+fn small_records_options(buffer_bytes: usize) -> Options {
     let mut options = Options::default();
     options.set_compression_type(DBCompressionType::None);
-    options.set_write_buffer_size((chosen.write_buffer_bytes / 8).min(4 << 20));
+    options.set_write_buffer_size(write_buffer::small_records_bytes(buffer_bytes));
     options.set_level_zero_file_num_compaction_trigger(SMALL_RECORD_FILES);
     // Both families are flushed together, so the lower number would hold for both.
     options.set_max_write_buffer_number(WRITE_BUFFERS);
     options
 }
 
-fn log_options(chosen: &RocksOptions) -> Options {
+fn log_options(buffer_bytes: usize) -> Options {
     let mut options = Options::default();
     // Commands are not compressed: the log is written once, rarely read, and dropped. A state
     // machine may compress its commands.
     options.set_compression_type(DBCompressionType::None);
-    options.set_write_buffer_size(chosen.write_buffer_bytes);
+    options.set_write_buffer_size(buffer_bytes);
     options.set_max_write_buffer_number(WRITE_BUFFERS);
     // Files cover disjoint ranges, so that moving them below level 0 does not rewrite them. Only
     // below level 0 can a compaction of the log drop them as a whole.
     options.set_level_zero_file_num_compaction_trigger(2);
-    options.set_target_file_size_base(chosen.write_buffer_bytes as u64);
-    options.set_max_bytes_for_level_base(4 * chosen.write_buffer_bytes as u64);
+    options.set_target_file_size_base(buffer_bytes as u64);
+    options.set_max_bytes_for_level_base(4 * buffer_bytes as u64);
     options
 }
 
@@ -280,7 +286,7 @@ mod tests {
     #[test]
     fn all_families_have_as_many_write_buffers_and_the_manifest_is_bounded() {
         let directory = tempfile::tempdir().unwrap();
-        drop(open_database(directory.path(), &RocksOptions::default(), true).unwrap());
+        drop(open_database(directory.path(), &RocksOptions::default(), 128 << 20, true).unwrap());
         let files = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path());
         let options =
             files.filter(|path| path.to_string_lossy().contains("OPTIONS-")).max().unwrap();
@@ -292,11 +298,20 @@ mod tests {
     }
 
     #[test]
+    fn start_on_a_tight_disk_keeps_the_whole_cache() {
+        let directory = tempfile::tempdir().unwrap();
+        let db =
+            open_database(directory.path(), &RocksOptions::default(), 256 << 10, true).unwrap();
+        assert_eq!(db.property_int_value("rocksdb.block-cache-capacity").unwrap(), Some(32 << 20));
+    }
+
+    #[test]
     fn buffers_cache_and_indexes_stay_within_the_memory_bound() {
         const BOUND: usize = 8 << 20;
         let directory = tempfile::tempdir().unwrap();
         let options = RocksOptions::default().memory_bytes(BOUND);
-        let db = open_database(directory.path(), &options, true).unwrap();
+        let db =
+            open_database(directory.path(), &options, options.write_buffer_bytes, true).unwrap();
         let log = db.cf_handle(keys::LOG_FAMILY).unwrap();
         for number in 0..3_000_u32 {
             db.put_cf(log, number.to_be_bytes(), [7; 8 << 10]).unwrap();
