@@ -202,6 +202,17 @@ fn node_sheds_a_log_in_rocksdb() {
 }
 
 #[test]
+fn rocksdb_opens_on_a_full_disk_with_the_space_of_the_reserve_file() {
+    on_small_disk("rocksdb_opens_on_a_full_disk_with_the_space_of_the_reserve_file", |disk| {
+        let open = || RocksLogStore::open_node(disk, CLUSTER, WITNESS, RocksOptions::default());
+        drop(open().unwrap());
+        fs::write(disk.join("RESERVE"), vec![0_u8; 8 << 20]).unwrap();
+        fill(disk);
+        open().unwrap().0.recover().unwrap();
+    });
+}
+
+#[test]
 fn host_sheds_a_log_in_files() {
     on_small_disk("host_sheds_a_log_in_files", |disk| {
         let opened = FileLogStore::open_host(disk, CLUSTER, WITNESS, FileLogOptions::default());

@@ -13,7 +13,7 @@ use rocksdb::{
 use super::incomplete_writes::remove_incomplete_writes;
 use super::{RocksLogStore, RocksOptions, Shared, keys, write, write_buffer};
 use crate::data_directory::Stage;
-use crate::error::OpenError;
+use crate::error::{OpenError, space_advice};
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
 use crate::store_directory::StoreDirectory;
@@ -22,6 +22,8 @@ use crate::store_directory::StoreDirectory;
 pub const FORMAT: u32 = 2;
 
 const DATABASE_DIRECTORY: &str = "db";
+/// A witness or a host of many groups keeps this file without data for a full disk, and creates it again.
+const RESERVE_FILE: &str = "RESERVE";
 /// A second buffer accepts writes while the first is flushed, a third if the disk is slow.
 const WRITE_BUFFERS: i32 = 3;
 /// All databases of a process share the threads that write table files, and have as many as one of them may use. A large
@@ -60,7 +62,10 @@ impl RocksLogStore {
                         detail: "the database is missing".to_owned(),
                     });
                 }
-                open_database(&database, &options, buffer_bytes, false)?
+                let open = || open_database(&database, &options, buffer_bytes, false);
+                open().or_else(|error| {
+                    if frees_reserve(directory, &error) { open() } else { Err(error) }
+                })?
             }
             Some(Stage::Creating) => create_database(directory, &identity, &options, buffer_bytes)?,
             None if database.exists() => {
@@ -121,6 +126,11 @@ impl RocksLogStore {
 
 fn store_directory(directory: &Path) -> StoreDirectory<'_> {
     StoreDirectory::new(directory, KIND, FORMAT)
+}
+
+/// Removes the reserve file if the error is that of a full disk, and returns whether there was one.
+fn frees_reserve(directory: &Path, error: &OpenError) -> bool {
+    !space_advice(error).is_empty() && std::fs::remove_file(directory.join(RESERVE_FILE)).is_ok()
 }
 
 /// Creates the database, or completes an interrupted creation.
