@@ -1,5 +1,6 @@
 //! The status of a node, as clients request it.
 
+use raft_core::ReadableBytes;
 use raft_server_node::{NodeHandle, Problem, ProblemKind, TransferDirection, TransferProgress};
 use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
@@ -23,7 +24,7 @@ pub async fn status(
         state_problem.map(|text| Problem::new(ProblemKind::WrongState, text)),
         space
             .as_ref()
-            .and_then(SpaceReport::problem)
+            .and_then(|it| shortage(it, node.is_witness()))
             .map(|it| Problem::new(ProblemKind::LowOnSpace, it)),
     ];
     let problem = of_caller.into_iter().flatten().chain(problems).min_by_key(|it| it.kind);
@@ -53,6 +54,20 @@ pub async fn status(
     }
 }
 
+/// A witness accepts no commands, so it does something else about a shortage.
+fn shortage(space: &SpaceReport, is_witness: bool) -> Option<String> {
+    let of_full_member = space.problem()?;
+    if !is_witness {
+        return Some(of_full_member);
+    }
+    Some(format!(
+        "the disk has {} free and storage_reserve_bytes is {}: this witness keeps no entries for a full member \
+         that is down, and refuses those that do not fit",
+        ReadableBytes(space.free_bytes),
+        ReadableBytes(space.reserve_bytes)
+    ))
+}
+
 fn transfer_report(transfer: &TransferProgress) -> TransferReport {
     let TransferProgress { peer, last_index, bytes, size_bytes, .. } = *transfer;
     let sends = transfer.direction == TransferDirection::Sending;
@@ -69,8 +84,18 @@ pub fn release(node: &NodeHandle) -> String {
 #[cfg(test)]
 mod tests {
     use raft_core::{LogIndex, NodeId};
+    use raft_server_protocol::space::SpaceLevel;
 
     use super::*;
+
+    #[test]
+    fn shortage_at_a_witness_says_what_a_witness_does() {
+        let low =
+            SpaceReport { free_bytes: 1, reserve_bytes: 2, level: SpaceLevel::Low, refused: 0 };
+        assert!(shortage(&low, true).unwrap().contains("this witness keeps no entries"));
+        assert_eq!(shortage(&low, false), low.problem());
+        assert_eq!(shortage(&SpaceReport { level: SpaceLevel::Ample, ..low }, true), None);
+    }
 
     #[test]
     fn report_of_a_transfer_has_its_direction() {
