@@ -9,6 +9,7 @@ use ring::digest::{Context, SHA256};
 
 use super::bolt::BoltFile;
 use super::error::EtcdSnapshotError as Error;
+use super::membership::VOTERS_IN_DATABASE;
 use super::schema;
 use crate::etcd_types::etcd::AlarmMember;
 
@@ -56,13 +57,13 @@ impl EtcdDatabase {
         Ok(members)
     }
 
-    /// Whether etcd lists [`members`](Self::members) as its members, as it does from release 3.6 on. Earlier releases do
-    /// not read these records, and leave stale ones.
+    /// Whether etcd takes its voters from [`members`](Self::members), as it does from release 3.7 on. Earlier releases
+    /// may have stale records there.
     ///
     /// # Errors
     /// When it is damaged.
     pub fn has_current_members(&self) -> Result<bool, Error> {
-        Ok(self.cluster_version()? >= (3, 6))
+        Ok(self.cluster_version()? >= VOTERS_IN_DATABASE)
     }
 
     /// Its alarms.

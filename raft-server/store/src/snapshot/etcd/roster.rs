@@ -48,6 +48,8 @@ pub(super) enum Verdict {
     /// It promotes a learner whose URLs were updated. In earlier releases such an update marks the record as that of a
     /// voter, and the promotion is refused.
     UpdatedLearner,
+    /// It adds a learner beside one whose URLs were updated, and which earlier releases therefore do not count.
+    BesideUpdatedLearner,
 }
 
 /// A change with its context.
@@ -84,6 +86,11 @@ impl Change {
         };
         Some(Self { id, action })
     }
+
+    /// The id of the member, if the change adds one.
+    pub(super) fn added(&self) -> Option<u64> {
+        matches!(self.action, Action::Add(_)).then_some(self.id)
+    }
 }
 
 impl Roster {
@@ -110,8 +117,13 @@ impl Roster {
         };
         match (self.records.get(id), action) {
             (None, Action::Add(new)) if !self.removed.contains(id) && !is_taken(&new.peer_urls) => {
-                let is_further = new.is_learner && self.records.values().any(|it| it.is_learner);
-                if is_further { Verdict::FurtherLearner } else { Verdict::Accepted }
+                if new.is_learner && self.records.values().any(|it| it.is_learner) {
+                    Verdict::FurtherLearner
+                } else if new.is_learner && !self.learners.is_empty() {
+                    Verdict::BesideUpdatedLearner
+                } else {
+                    Verdict::Accepted
+                }
             }
             (Some(record), Action::Promote) if record.is_learner => Verdict::Accepted,
             (Some(_), Action::Promote) if self.learners.contains(id) => Verdict::UpdatedLearner,

@@ -25,7 +25,7 @@ use super::wal::{EtcdEntry, EtcdLog, MEMBERSHIP_CHANGE};
 /// The first version that allows several learners.
 const SEVERAL_LEARNERS: (u64, u64) = (3, 6);
 /// The first version whose Raft takes its voters from the bucket `members`.
-const VOTERS_IN_DATABASE: (u64, u64) = (3, 7);
+pub(super) const VOTERS_IN_DATABASE: (u64, u64) = (3, 7);
 
 /// What a database shows of the changes that it contains.
 struct Evidence {
@@ -69,6 +69,23 @@ impl EtcdLog {
                 ))
             })
         })?;
+        // The database has a record of an added member only if etcd has accepted it.
+        let is_overlooked = |id: u64| {
+            evidence.roster.records.contains_key(&id)
+                && !all[0].records.contains_key(&id)
+                && !all[0].removed.contains(&id)
+        };
+        let overlooked = self.changes.iter().find(|entry| {
+            entry.index > index
+                && entry.index <= evidence.applied
+                && Change::decode(&entry.data).and_then(|it| it.added()).is_some_and(is_overlooked)
+        });
+        if let Some(entry) = overlooked {
+            return Err(unknown(format!(
+                "the database has the member of entry {} of its log, which the earlier entries rule out",
+                entry.index
+            )));
+        }
         // The end of the log may be lost, with changes in it.
         let stored = evidence.voters.as_ref().unwrap_or(&evidence.roster.voters);
         if evidence.applied > self.last.1.max(index) && *stored != all[0].voters {
@@ -127,9 +144,13 @@ impl EtcdLog {
             let is_accepted = match judged {
                 Some((Verdict::Accepted, _)) => true,
                 Some((Verdict::Refused, _)) => false,
-                Some((Verdict::FurtherLearner | Verdict::UpdatedLearner, _)) | None => {
-                    decide(entry, judged)?
-                }
+                Some((
+                    Verdict::FurtherLearner
+                    | Verdict::UpdatedLearner
+                    | Verdict::BesideUpdatedLearner,
+                    _,
+                ))
+                | None => decide(entry, judged)?,
             };
             if let Some(change) = change.filter(|_| is_accepted) {
                 roster.apply(change);
@@ -152,12 +173,14 @@ impl Evidence {
             Verdict::Accepted => Some(true),
             Verdict::Refused => Some(false),
             // Every release records the id of a member that it adds.
-            Verdict::FurtherLearner if is_applied => {
+            Verdict::FurtherLearner | Verdict::BesideUpdatedLearner if is_applied => {
                 Some(self.roster.records.contains_key(&id) || self.roster.removed.contains(&id))
             }
             Verdict::FurtherLearner if self.version < SEVERAL_LEARNERS => Some(false),
             // A learner has no vote, and so matters only to later changes.
-            Verdict::FurtherLearner => (last_change == Some(index)).then_some(true),
+            Verdict::FurtherLearner | Verdict::BesideUpdatedLearner => {
+                (last_change == Some(index)).then_some(true)
+            }
             Verdict::UpdatedLearner => match &self.voters {
                 Some(voters) => is_applied.then(|| voters.contains(&id)),
                 None => Some(false),

@@ -306,3 +306,40 @@ fn log_that_ends_before_the_database_counts_only_with_the_same_voters() {
 fn unreadable_change_is_not_skipped() {
     assert!(with_log(vec![add(1, 1, 1), change(2, 0, 2, "{")]).found().contains("entry 2"));
 }
+
+/// Whether etcd counts the updated learner, and so refuses the second one, depends on its release.
+#[test]
+fn learner_beside_an_updated_one_counts_if_the_database_knows_it() {
+    let log = vec![
+        add(1, 1, 1),
+        add_learner(2, 2, 2),
+        update(3, 2, 8),
+        add_learner(4, 3, 3),
+        promote(5, 2),
+        add_learner(6, 4, 3),
+        promote(7, 4),
+    ];
+    let member = |applied, stored: &[u64], voters: &[u64]| {
+        let stored = stored.iter().map(|&id| (id, false)).collect();
+        Member { applied, stored, voters: Some(voters.to_vec()), ..with_log(log.clone()) }.found()
+    };
+    assert_eq!(member(7, &[1, 2, 4], &[1, 2, 4]), "1 8 3");
+    assert_eq!(member(7, &[1, 2, 3], &[1]), "1 8? 3?");
+    assert!(member(3, &[1, 2], &[1]).contains("what etcd does with entry 4"));
+}
+
+#[test]
+fn members_are_unknown_if_the_database_has_one_that_seems_refused() {
+    let log = vec![add(1, 1, 1), add(2, 2, 1)];
+    let member = Member { stored: vec![(1, false), (2, false)], ..with_log(log) };
+    assert!(member.found().contains("the member of entry 2"), "{}", member.found());
+}
+
+#[test]
+fn records_are_current_from_3_7_on() {
+    for (version, expected) in [("3.6.0", false), ("3.7.0", true)] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = Member { version, ..Member::default() }.write(&directory);
+        assert_eq!(EtcdDatabase::open(&path).unwrap().has_current_members().unwrap(), expected);
+    }
+}
