@@ -2,10 +2,11 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use raft_core::{MembershipChange, NodeId, Priority};
 use raft_server_node::StopAnswer::{self, CannotTell, No, Yes};
-use raft_server_node::StopVerdict;
+use raft_server_node::{HostFinding, HostInsight, StopVerdict};
 use raft_testkit::Crash;
 use tokio::time::sleep;
 
@@ -119,6 +120,20 @@ async fn voter_that_is_about_to_stop_does_not_count() {
     let site = led_site(&[1, 2, 3], None).await;
     site.nodes[&3].hand_over().await.unwrap();
     expect(&site, &[1, 2], 2, No, "node 3: it is about to stop").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn voter_whose_insight_panics_keeps_running_and_does_not_count() {
+    struct Faulty;
+    impl HostInsight for Faulty {
+        fn explain(&self, _: &mut Vec<HostFinding>) {
+            panic!("a fault of the program");
+        }
+    }
+    let site = led_site(&[1, 2, 3], None).await;
+    site.nodes[&3].add_insight(Arc::new(Faulty));
+    expect(&site, &[1], 2, No, "node 3 does not respond").await;
+    assert!(site.nodes[&3].status().await.stopped.is_none());
 }
 
 #[tokio::test(start_paused = true)]

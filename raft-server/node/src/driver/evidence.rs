@@ -1,5 +1,7 @@
 //! What the driver knows of the problems of its node, for handles, for its host and for other members.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use raft_core::Timestamp;
 
 use super::cycle::Driver;
@@ -21,7 +23,13 @@ impl Driver {
         if arrivals.inquiries.is_empty() {
             return;
         }
-        let evidence = diagnosis::evidence(&self.shared, &self.status_now());
+        let status = self.status_now();
+        // An insight is code of the program. Its panic must not stop the node, which then counts as silent.
+        let found = catch_unwind(AssertUnwindSafe(|| diagnosis::evidence(&self.shared, &status)));
+        let Ok(evidence) = found else {
+            arrivals.inquiries.clear();
+            return;
+        };
         for (to, id) in arrivals.inquiries.drain(..) {
             // A node that shuts down is about to be silent.
             if self.drain_deadline.is_none() && !arrivals.shutdown {

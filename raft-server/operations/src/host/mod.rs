@@ -3,6 +3,7 @@
 mod pages;
 mod ports;
 mod sample;
+mod stop_passes;
 mod watched;
 
 pub use ports::{HostPorts, OpenHostPorts};

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::FutureExt;
 use raft_server_node::metrics::text_of;
@@ -31,7 +31,7 @@ pub(super) fn router(watched: &Arc<WatchedHost>) -> Router {
             "/v1/explain",
             get(async |it: Host| json_response(&it.sample().await.report.explanation)),
         )
-        .route("/v1/may-stop", get(async |it: Host| stop_response(&it.host.may_stop().await)))
+        .route("/v1/may-stop", get(may_stop))
         .merge(dashboard_router(Arc::new(OnceLock::from(Arc::clone(watched)))))
         .fallback(async || (StatusCode::NOT_FOUND, "no such page; / lists the pages\n"))
         .with_state(Arc::clone(watched))
@@ -53,6 +53,14 @@ async fn verdict(watched: &WatchedHost, check: Check) -> Result<(), String> {
         return Ok(());
     }
     watched.sample().await.unreadiness().map_or(Ok(()), Err)
+}
+
+async fn may_stop(State(watched): Host) -> Response {
+    let host = watched.host.clone();
+    match watched.stop_passes.next(async move { host.may_stop().await }).await {
+        Some(verdict) => stop_response(&verdict),
+        None => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+    }
 }
 
 async fn metrics(State(watched): Host) -> Response {

@@ -17,6 +17,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 
 use super::sample::Sample;
+use super::stop_passes::StopPasses;
 use crate::http::{Surveyed, histogram};
 use crate::overview::{
     Finding, GroupOverview, History, HostOutcome, ListedMember, Log, NodeOverview, Observed,
@@ -36,6 +37,7 @@ pub(super) struct WatchedHost {
     pub(super) host: GroupHost,
     /// The client addresses of the hosts.
     pub(super) addresses: watch::Sender<BTreeMap<NodeId, String>>,
+    pub(super) stop_passes: StopPasses,
     certificate: TlsIdentity,
     started: Instant,
     history: History,
@@ -44,8 +46,8 @@ pub(super) struct WatchedHost {
 
 impl WatchedHost {
     pub(super) fn new(host: GroupHost, certificate: TlsIdentity) -> Self {
-        let (addresses, history, sample) = Default::default();
-        Self { host, addresses, certificate, started: Instant::now(), history, sample }
+        let (addresses, history, sample, stop_passes) = Default::default();
+        Self { host, addresses, stop_passes, certificate, started: Instant::now(), history, sample }
     }
 
     pub(super) async fn sample(&self) -> Arc<Sample> {

@@ -1,7 +1,7 @@
 //! Liveness and readiness of a node, with the reason where one is missing.
 
 use raft_server_node::hosted::Vitals;
-use raft_server_node::{Problem, ProblemKind};
+use raft_server_node::{NodeHandle, Problem, ProblemKind};
 use raft_server_port::probes::Check;
 
 use super::started::STARTING;
@@ -18,10 +18,8 @@ pub(crate) async fn check(
     };
     let node = &watched.node;
     match check {
-        Check::Live => return without(node.own_problems().await, is_fatal),
-        Check::SerializableRead | Check::Health { .. } => {
-            without(node.own_problems().await, is_fatal)?
-        }
+        Check::Live => return live(node).await,
+        Check::SerializableRead | Check::Health { .. } => live(node).await?,
         Check::DataCorruption => {
             without(node.problems_with(&Vitals::default()), ProblemKind::forbids_reads)?;
         }
@@ -36,9 +34,10 @@ pub(crate) async fn check(
     watched.services.check(check).await
 }
 
-/// A node is live until it stops. A stopped node must be restarted.
-fn is_fatal(kind: ProblemKind) -> bool {
-    kind == ProblemKind::Stopped
+/// A node is live until it stops. A stopped node must be restarted. No code of the program runs for this.
+async fn live(node: &NodeHandle) -> Result<(), String> {
+    let stopped = node.status().await.stopped;
+    stopped.map_or(Ok(()), |reason| Err(format!("the node has stopped: {reason}")))
 }
 
 /// Fails with the most urgent problem that counts.
