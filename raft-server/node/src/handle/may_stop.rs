@@ -31,7 +31,7 @@ impl NodeHandle {
     pub async fn may_stop(&self, node: NodeId) -> StopVerdict {
         let (shared, own) = (self.shared(), self.identity().node);
         if node == own && self.history_now().removal.is_some() {
-            return StopVerdict::new(node, StopAnswer::Yes, "it was removed from the cluster");
+            return StopVerdict::new(node, StopAnswer::Yes, StopVerdict::REMOVED);
         }
         let asked = std::time::Instant::now();
         let status = self.status().await;

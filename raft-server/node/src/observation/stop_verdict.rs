@@ -43,6 +43,10 @@ pub enum StopAnswer {
 }
 
 impl StopVerdict {
+    /// The reason of the yes that a removed process gives about itself.
+    #[doc(hidden)]
+    pub const REMOVED: &str = "it was removed from the cluster";
+
     /// A verdict with this answer.
     pub fn new(node: NodeId, answer: StopAnswer, reason: impl Into<String>) -> Self {
         Self { node, answer, reason: reason.into(), has_earlier_release: false }

@@ -20,14 +20,23 @@ use super::outcome::failure_at;
 
 /// A follower is up to date if it gets, within this time, what the leader had committed.
 const CATCH_UP_TIME: Duration = Duration::from_millis(200);
+/// The transport notices a failed link within this time: its idle timeout of 5 s, which a keep-alive packet restarts
+/// after up to 1.5 s.
+const NOTICE_TIME: Duration = Duration::from_secs(7);
 
 /// These releases report in words only. Such a finding begins so, and the id follows.
 const UNCONNECTED: &str = "no connection to node ";
 /// The same for a member that is stalled, low on space or about to stop.
 const UNHEALTHY: &str = "this node leaves the leadership to healthier voters: ";
 /// How the problems begin that leave a member fit. Every other problem counts against it.
-const HARMLESS: [&str; 4] =
-    [Problem::ONE_FULL_COPY, "no connection to ", "this witness has no room", "the alarm NOSPACE"];
+const HARMLESS: [&str; 6] = [
+    Problem::ONE_FULL_COPY,
+    "no connection to ",
+    "this witness has no room",
+    "the alarm NOSPACE",
+    "the last snapshot has failed",
+    "task ",
+];
 
 /// What one member reports.
 struct Reports {
@@ -48,6 +57,18 @@ pub(super) fn unanswered(node: NodeId) -> StopVerdict {
     verdict
 }
 
+/// In an idle cluster the reports outlast a cut. A yes therefore counts only if it still holds when the members have
+/// noticed every link that had failed before the question.
+pub(super) async fn confirmed<F: Future<Output = StopVerdict>>(ask: impl Fn() -> F) -> StopVerdict {
+    let first = ask().await;
+    if !first.is_yes() {
+        return first;
+    }
+    tokio::time::sleep(NOTICE_TIME).await;
+    ask().await
+}
+
+/// The verdict on what the members have noticed so far. A yes must be [`confirmed`].
 pub(super) async fn verdict(admin: &Admin, node: NodeId) -> StopVerdict {
     let first = at_each_node(admin, async |address| admin.status_of(address).await).await;
     tokio::time::sleep(CATCH_UP_TIME).await;
@@ -96,12 +117,18 @@ fn member_evidence(before: &StatusReport, reports: &Reports) -> MemberEvidence {
     let Reports { status, explanation, membership } = reports;
     let after =
         |start| explanation.findings.iter().filter_map(move |it| it.text.strip_prefix(start));
-    let is_harmless = |problem: &String| HARMLESS.iter().any(|start| problem.starts_with(start));
+    let is_harmless = |problem: &String| {
+        HARMLESS.iter().any(|start| problem.starts_with(start))
+            || missing_voter(problem).is_some_and(|it| it != status.node)
+    };
+    let lags = !status.is_witness() && status.applied_index < before.commit_index;
     let problem = status.problem.clone().filter(|it| !is_harmless(it));
     let id = |rest: &str| rest.split(':').next()?.parse().ok().map(NodeId);
     let mut evidence = MemberEvidence::default();
     (evidence.term, evidence.leader) = (status.term, status.leader);
-    evidence.unfitness = problem.or_else(|| after(UNHEALTHY).next().map(str::to_owned));
+    evidence.unfitness = problem
+        .or_else(|| after(UNHEALTHY).next().map(str::to_owned))
+        .or_else(|| lags.then(|| "it has not applied what is committed".to_owned()));
     evidence.unconnected = after(UNCONNECTED).filter_map(id).collect();
     if status.role == Role::Leader {
         let committed = if before.term == status.term && before.role == Role::Leader {
@@ -109,9 +136,19 @@ fn member_evidence(before: &StatusReport, reports: &Reports) -> MemberEvidence {
         } else {
             status.last_log.index
         };
-        evidence.leading = Some(leader_evidence(status, membership, committed));
+        let mut leading = leader_evidence(status, membership, committed);
+        let texts = explanation.findings.iter().map(|it| &it.text).chain(&status.problem);
+        leading.missing = texts.filter_map(|it| Some((missing_voter(it)?, it.clone()))).collect();
+        evidence.leading = Some(leading);
     }
     evidence
+}
+
+/// The voter of which a text says that it is silent or has lost data.
+fn missing_voter(text: &str) -> Option<NodeId> {
+    let (id, rest) = text.strip_prefix("node ")?.split_once(' ')?;
+    let is_missing = rest.starts_with("has lost ") || rest == "does not respond to the leader";
+    id.parse().ok().filter(|_| is_missing).map(NodeId)
 }
 
 fn leader_evidence(
@@ -134,6 +171,8 @@ fn leader_evidence(
 
 #[cfg(test)]
 mod tests {
+    use std::future::ready;
+
     use raft_core::{ClusterId, LogId, Term};
     use raft_server_protocol::wire::{FindingReport, FollowerReport};
 
@@ -230,6 +269,38 @@ mod tests {
         ] {
             assert!(verdict.contains(expected), "{verdict}");
         }
+    }
+
+    #[test]
+    fn voter_that_does_not_apply_does_not_count() {
+        let verdict = verdict_after(2, |it| it.status.applied_index = LogIndex(8));
+        assert!(verdict.contains("node 2: it has not applied"), "{verdict}");
+    }
+
+    #[test]
+    fn problem_counts_against_the_voter_that_it_names() {
+        for (reporter, text, expected) in [
+            (2, "node 1 has lost its data, and does not vote: replace it", "yes, "),
+            (2, "task 1 of the program has failed", "yes, "),
+            (2, "node 2 does not respond to the leader", "no, "),
+            (1, "node 3 has lost entries that it had acknowledged: replace it", "no, "),
+        ] {
+            let verdict = verdict_after(reporter, |it| it.status.problem = Some(text.to_owned()));
+            assert!(verdict.starts_with(expected), "{text}: {verdict}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn yes_must_outlast_the_time_in_which_a_cut_is_noticed() {
+        let noticed = tokio::time::Instant::now() + Duration::from_millis(6500);
+        let after_a_cut = || {
+            let is_noticed = tokio::time::Instant::now() >= noticed;
+            let answer = if is_noticed { StopAnswer::No } else { StopAnswer::Yes };
+            ready(StopVerdict::new(NodeId(2), answer, ""))
+        };
+        assert_eq!(confirmed(after_a_cut).await.answer, StopAnswer::No);
+        let well = || ready(StopVerdict::new(NodeId(2), StopAnswer::Yes, ""));
+        assert!(confirmed(well).await.is_yes());
     }
 
     #[test]

@@ -303,6 +303,20 @@ impl Hosts {
                 return Ok(verdict);
             }
         }
+        let ask = || async move {
+            self.may_stop_in_each(node, config).await.unwrap_or_else(|error| {
+                StopVerdict::new(NodeId(node), StopAnswer::CannotTell, reason_of(&error))
+            })
+        };
+        Ok(earlier_releases::confirmed(ask).await)
+    }
+
+    /// Asks each group of a host, until one answer is not yes.
+    async fn may_stop_in_each(
+        &self,
+        node: u64,
+        config: &ClientConfig,
+    ) -> Result<StopVerdict, Error> {
         let call = HostCall::Groups { order: GroupOrder::Load, count_max: LISTED_MAX };
         let mut groups: Vec<GroupOverview> = self.call(node, &call, Duration::ZERO).await?;
         let count = groups.len();

@@ -94,7 +94,7 @@ async fn ask(admin: &Admin, node: NodeId) -> StopVerdict {
         verdicts.into_iter().max_by_key(|it| (it.answer == StopAnswer::No, it.has_earlier_release));
     match best {
         Some(verdict) if verdict.has_earlier_release => {
-            earlier_releases::verdict(admin, node).await
+            earlier_releases::confirmed(|| earlier_releases::verdict(admin, node)).await
         }
         Some(verdict) => verdict,
         None => StopVerdict::new(node, StopAnswer::CannotTell, failures.join("; ")),
@@ -107,5 +107,30 @@ async fn ask_at(admin: &Admin, address: &str, node: NodeId) -> Result<StopVerdic
     if is_earlier(&admin.status_of(address).await.map_err(failed)?.release) {
         return Ok(earlier_releases::unanswered(node));
     }
-    admin.may_stop(address, node).await.map_err(failed)
+    admin.may_stop(address, node).await.map(|it| about_member(it, address)).map_err(failed)
+}
+
+/// A process that was removed speaks only for itself, while the command asks about whoever has the id now.
+fn about_member(verdict: StopVerdict, address: &str) -> StopVerdict {
+    if verdict.reason != StopVerdict::REMOVED {
+        return verdict;
+    }
+    let reason = format!(
+        "the process at {address} was removed and is not needed, but another one may have its id now"
+    );
+    StopVerdict::new(verdict.node, StopAnswer::CannotTell, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removed_process_says_no_yes_for_its_successor() {
+        let answer = |reason: &str| {
+            about_member(StopVerdict::new(NodeId(3), StopAnswer::Yes, reason), "a:1").answer
+        };
+        assert_eq!(answer(StopVerdict::REMOVED), StopAnswer::CannotTell);
+        assert_eq!(answer("it does not vote"), StopAnswer::Yes);
+    }
 }
