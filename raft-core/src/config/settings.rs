@@ -49,8 +49,8 @@ pub struct Settings {
     pub lease: Option<LeaseSettings>,
     /// Whether a leader sends heartbeats that do not wait behind entries
     /// ([`Effect::SendUrgent`](crate::Effect::SendUrgent)), in addition to the others, while entries
-    /// are in flight to a follower. Turn it on if
-    /// [`Transport::send_urgent`](crate::ports::Transport::send_urgent) overtakes other messages.
+    /// are in flight to a follower or its response is late. A repeated response to forwarded commands is urgent too.
+    /// Turn it on if [`Transport::send_urgent`](crate::ports::Transport::send_urgent) overtakes other messages.
     /// Default: `false`.
     pub urgent_heartbeats: bool,
     /// Makes the rounds that confirm reads thrifty: a leader sends them only to as many voters as a quorum needs, those

@@ -127,11 +127,7 @@ impl Progress {
         last: LogIndex,
         round: Round,
     ) {
-        if match_index > self.match_index {
-            self.match_index = match_index;
-            self.matched_in = round;
-        }
-        self.next_index = self.next_index.max(self.match_index.next());
+        self.raise_match_index(match_index, round);
         match &mut self.mode {
             ReplicationMode::Probe { .. } => {
                 self.mode = ReplicationMode::Replicate { inflights: Inflights::default() };
@@ -145,6 +141,27 @@ impl Progress {
                     snapshot.restart_if_covered(self.match_index);
                 }
             }
+        }
+    }
+
+    /// As [`on_matched`](Self::on_matched), without a change of the mode.
+    #[inline]
+    pub(crate) fn raise_match_index(&mut self, match_index: LogIndex, round: Round) {
+        if match_index > self.match_index {
+            self.match_index = match_index;
+            self.matched_in = round;
+        }
+        self.next_index = self.next_index.max(self.match_index.next());
+    }
+
+    /// Whether an agreement up to this index leaves the result of a probe open, as the response to an urgent
+    /// heartbeat does. If it ended the probe, the entries in flight would be sent again.
+    #[inline]
+    pub(crate) fn probes_beyond(&self, index: LogIndex) -> bool {
+        match self.mode {
+            ReplicationMode::Probe { outstanding: Some(_) } => index < self.next_index,
+            ReplicationMode::Probe { outstanding: None } => index.next() < self.next_index,
+            ReplicationMode::Replicate { .. } | ReplicationMode::Snapshot(_) => false,
         }
     }
 

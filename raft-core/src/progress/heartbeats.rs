@@ -7,7 +7,7 @@ use crate::types::{LogIndex, Round};
 
 /// How many heartbeats are retained: those of half a minute with the default interval, so that entries
 /// that take long on a slow connection end no replication. The rejection of an older one is treated as
-/// that of an append: this costs a probe and nothing else.
+/// that of an append, unless the follower has acknowledged entries since its round.
 const RETAINED_MAX: usize = 512;
 
 /// Heartbeats without a response, ascending by round.
@@ -35,10 +35,15 @@ impl Heartbeats {
 
     /// A heartbeat is sent.
     pub(crate) fn record(&mut self, round: Round, prev: LogIndex, last_sent: LogIndex) {
-        if self.in_flight.len() == RETAINED_MAX {
+        if self.is_full() {
             self.in_flight.pop_front();
         }
         self.in_flight.push_back(Heartbeat { round, prev, last_sent });
+    }
+
+    /// Whether older heartbeats may be forgotten.
+    pub(crate) fn is_full(&self) -> bool {
+        self.in_flight.len() == RETAINED_MAX
     }
 
     /// The last entry that had been sent to the follower when the heartbeat of this round and prev

@@ -14,6 +14,13 @@ impl NodeState {
         self.effects.push(Effect::Send(message));
     }
 
+    /// As [`send`](Self::send), for a message that may overtake entries. It does if the host supports that.
+    pub(crate) fn send_urgent(&mut self, to: NodeId, body: Body) {
+        let effect =
+            if self.config().urgent_heartbeats { Effect::SendUrgent } else { Effect::Send };
+        self.effects.push(effect(self.message(to, body)));
+    }
+
     /// Sends a message once the state that it depends on is durable.
     #[inline]
     pub(crate) fn send_when_durable(&mut self, to: NodeId, body: Body, depends_on: DependsOn) {

@@ -87,7 +87,6 @@ pub(crate) fn group_settings() -> Settings {
     let mut settings = Node::settings();
     settings.election_timeout_min = Duration::from_secs(1);
     settings.heartbeat_interval = Duration::from_millis(200);
-    settings.urgent_heartbeats = true;
     settings.limits.unapplied_bytes_max = 8 * MIB;
     settings.limits.inflight_bytes_max = 4 * MIB;
     settings.limits.tail_bytes_max = 8 * MIB;

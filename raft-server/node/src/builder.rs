@@ -125,6 +125,7 @@ impl Node {
 
     /// The settings that most embedders want: every node serves commands and linearizable reads, and the
     /// first election needs every founder. Commands whose leader is lost [wait for their outcome](Settings::awaits_outcomes).
+    /// Heartbeats [overtake entries](Settings::urgent_heartbeats).
     #[must_use]
     pub fn settings() -> Settings {
         let mut settings = Settings::default();
@@ -132,6 +133,7 @@ impl Node {
         settings.follower_reads = FollowerReads::ReadIndex;
         settings.first_election = FirstElection::EveryVoter;
         settings.awaits_outcomes = true;
+        settings.urgent_heartbeats = true;
         settings
     }
 }

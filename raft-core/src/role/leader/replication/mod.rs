@@ -182,7 +182,11 @@ impl Replication {
                 }
                 let base = base_for(from, state.log(), &state.memberships);
                 let last = progress.last_permitted(state.log().last().index);
-                progress.on_matched(match_index, base, last, self.round);
+                if state.config().urgent_heartbeats && progress.probes_beyond(match_index) {
+                    progress.raise_match_index(match_index, self.round);
+                } else {
+                    progress.on_matched(match_index, base, last, self.round);
+                }
                 let timeout = state.config().election_timeout_min;
                 progress.on_caught_up_to(last, state.now(), timeout);
                 knows_its_removal = progress
@@ -201,7 +205,7 @@ impl Replication {
                 let base = base_for(from, state.log(), &state.memberships);
                 let rejection =
                     Rejection { round: response.round, prev_index, last_index, agrees_to, base };
-                match rejection_cause(progress, &rejection) {
+                match rejection_cause(state, progress, &rejection) {
                     // It lacks the base of this log, so that no append can match.
                     RejectionCause::Mismatch if prev_index <= base || hint.index < base => {
                         progress.begin_snapshot();
@@ -352,7 +356,11 @@ struct Rejection {
     base: LogIndex,
 }
 
-fn rejection_cause(progress: &Progress, rejection: &Rejection) -> RejectionCause {
+fn rejection_cause(
+    state: &NodeState,
+    progress: &Progress,
+    rejection: &Rejection,
+) -> RejectionCause {
     let &Rejection { round, prev_index, last_index, agrees_to, base } = rejection;
     if prev_index <= progress.match_index {
         return RejectionCause::Outdated;
@@ -365,8 +373,20 @@ fn rejection_cause(progress: &Progress, rejection: &Rejection) -> RejectionCause
         ReplicationMode::Replicate { .. } => {
             match progress.heartbeats.last_sent_at(round, prev_index) {
                 Some(sent) if agrees_to >= sent => RejectionCause::PrevNotSent { sent },
+                // It has waited behind entries that have arrived. If later ones are lost, the match
+                // index stops rising, and the rejection of a later round shows the loss.
+                None if progress.heartbeats.is_full() && round < progress.matched_in => {
+                    RejectionCause::Outdated
+                }
                 Some(_) | None => RejectionCause::Mismatch,
             }
+        }
+        // The probe has arrived, and its acknowledgement waits for the disk. That acknowledgement
+        // would not end a further probe.
+        ReplicationMode::Probe { outstanding: Some(_) }
+            if state.config().urgent_heartbeats && agrees_to >= progress.next_index =>
+        {
+            RejectionCause::PrevNotSent { sent: agrees_to }
         }
         // Messages keep their order: a response to a heartbeat that was sent after the probe shows
         // that the probe is lost or was rejected.
