@@ -160,6 +160,54 @@ fn message_without_a_response_is_repeated_and_its_outcome_is_unknown_in_the_end(
     assert_eq!(outputs(&mut c, &[waiting]), ["2"]);
 }
 
+/// Has two seconds to arrive.
+fn large_command() -> String {
+    format!("add {:064000}", 1)
+}
+
+fn command_counts(c: &Cluster) -> Vec<usize> {
+    forwarded(c).iter().map(|message| message.commands.len()).collect()
+}
+
+/// Each copy would occupy a slow connection for as long as the first one.
+#[test]
+fn large_message_is_repeated_without_its_commands_and_has_time_to_arrive() {
+    let mut c = led_by_node_1(cluster());
+    let command = c.propose(2, large_command());
+    for _ in 0..7 {
+        repeat(&mut c);
+    }
+    assert_eq!(command_counts(&c), [1, 0, 0, 0, 0, 0, 0, 0]);
+    c.deliver_all();
+    assert_eq!(outputs(&mut c, &[command]), ["1"]);
+    c.expect_last(1, 2, 1);
+}
+
+#[test]
+fn large_message_that_the_leader_lacks_is_sent_again_and_appended_once() {
+    let mut c = led_by_node_1(cluster());
+    let command = c.propose(2, large_command());
+    repeat(&mut c);
+    c.deliver(propose().nth(1));
+    c.deliver(propose_response());
+    assert_eq!(command_counts(&c), [1, 1], "the late message and the new one");
+    c.deliver_all();
+    assert_eq!(outputs(&mut c, &[command]), ["1"]);
+    c.expect_last(1, 2, 1);
+}
+
+#[test]
+fn outcome_of_a_large_message_without_a_response_is_unknown_in_the_end() {
+    let mut c = led_by_node_1(cluster());
+    c.lose(propose());
+    let command = c.propose(2, large_command());
+    for _ in 0..18 {
+        c.expect(command).is_pending();
+        repeat(&mut c);
+    }
+    c.expect(command).is_unknown();
+}
+
 /// The deadline of the node covers the message: no other one is needed.
 #[test]
 fn lost_message_is_repeated_without_traffic() {

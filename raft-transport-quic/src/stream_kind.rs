@@ -6,9 +6,10 @@ use raft_core::Body;
 /// kind does not delay the other. The tag is the first byte of the stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StreamKind {
-    /// The hello, then the messages of elections and urgent messages. It has the highest priority.
+    /// The hello, then the messages of elections, urgent messages, and all that a follower sends to its leader
+    /// except commands. It has the highest priority.
     Control = 0,
-    /// Appends, which include heartbeats, and the responses to them, in one sequence. A request to
+    /// Appends, which include heartbeats, and forwarded commands, in one sequence. A request to
     /// campaign and a read index follow the appends that they depend on, and the response to forwarded
     /// commands precedes the append with their entries.
     Append = 1,
@@ -22,12 +23,12 @@ impl StreamKind {
             Body::PreVote(_)
             | Body::PreVoteResponse(_)
             | Body::RequestVote(_)
-            | Body::RequestVoteResponse(_) => Self::Control,
-            Body::AppendEntries(_)
+            | Body::RequestVoteResponse(_)
             | Body::AppendEntriesResponse(_)
-            | Body::TimeoutNow(_)
             | Body::TimeoutNowResponse(_)
-            | Body::ReadIndex(_)
+            | Body::ReadIndex(_) => Self::Control,
+            Body::AppendEntries(_)
+            | Body::TimeoutNow(_)
             | Body::ReadIndexResponse(_)
             | Body::InstallSnapshot(_)
             | Body::Propose(_)

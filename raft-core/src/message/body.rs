@@ -208,7 +208,7 @@ pub struct Propose {
     pub id: ProposeId,
     /// The latest round of the leader that the sender has received.
     pub round: Round,
-    /// The commands, in the order in which they are appended.
+    /// The commands, in the order in which they are appended. A large message is repeated without them.
     pub commands: Vec<Bytes>,
 }
 

@@ -6,6 +6,10 @@
 //! arrives, up to [`ATTEMPTS_MAX`] times in all. That needs no session, because the leader recognizes the
 //! message by its id and appends its commands once (`leader/forwarded`).
 //!
+//! A *large* message may still be on a slow connection then. So it gets further attempts, and is repeated
+//! without its commands. If the leader lacks the message, it accepts the empty one under that id and
+//! appends nothing. Only then are the commands sent again, under the next id.
+//!
 //! It never proposes a refused command again, and never sends a command to another leader, which could not
 //! recognize it. After the last attempt, or when the leader changes, the outcome of what was sent is unknown,
 //! unless the node waits for the log of the next leader to tell it (`state/undecided`, `state/unanswered`).
@@ -14,6 +18,9 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
 
 use crate::config::FollowerProposals;
 use crate::effect::{Budget, Refusal};
@@ -27,6 +34,10 @@ use crate::types::{ForwardingId, LogId, LogIndex, RequestId, Timestamp};
 /// How often a message without a response is sent before the node gives up: for two
 /// election timeouts. A leader of an earlier release never responds.
 const ATTEMPTS_MAX: u32 = 4;
+/// The weight from which on a message is large.
+const LARGE_BYTES_MIN: u64 = 8 << 10;
+/// A large message has the time to arrive at this rate: a quarter of 1 Mbit/s.
+const BYTES_PER_MILLISECOND_MIN: u64 = 32;
 
 /// Proposals that are on their way to the leader, or wait for that. One message is in flight at a time;
 /// proposals that arrive meanwhile share the next. They all belong to one leader: they end when it
@@ -55,6 +66,24 @@ struct Batch {
 
 recorded!(ForwardedProposals { forwarding, last_number, in_flight, waiting, bytes });
 recorded!(Batch { id, sent, attempts, deadline });
+
+impl Batch {
+    /// The weight of the commands, if the message is large.
+    fn large_bytes(&self) -> Option<u64> {
+        let weights = self.sent.proposals.iter().map(|it| Entry::command_weight_bytes(&it.command));
+        Some(weights.sum()).filter(|&bytes| bytes >= LARGE_BYTES_MIN)
+    }
+
+    fn has_attempts_left(&self, state: &NodeState) -> bool {
+        let Some(further) = self.attempts.checked_sub(ATTEMPTS_MAX) else { return true };
+        let millis = self.large_bytes().unwrap_or(0) / BYTES_PER_MILLISECOND_MIN;
+        attempt_time(state).saturating_mul(further) < Duration::from_millis(millis)
+    }
+
+    fn commands(&self) -> Vec<Bytes> {
+        self.sent.proposals.iter().map(|proposal| proposal.command.clone()).collect()
+    }
+}
 
 impl ForwardedProposals {
     /// The commit index at which the proposals in flight were first sent.
@@ -100,7 +129,13 @@ impl ForwardedProposals {
     /// refused.
     pub(super) fn on_response(&mut self, state: &mut NodeState, response: ProposeResponse) {
         let ProposeResponse { id, first, appended, refusal } = response;
-        let Some(batch) = self.in_flight.take_if(|batch| batch.id == id) else { return };
+        let Some(mut batch) = self.in_flight.take_if(|batch| batch.id == id) else { return };
+        if appended == 0 && refusal.is_none() && batch.attempts > 1 && batch.large_bytes().is_some()
+        {
+            self.last_number += 1;
+            batch.id.number = self.last_number;
+            return self.send(state, batch.commands(), batch);
+        }
         let mut proposals = batch.sent.proposals.into_iter();
         for (offset, proposal) in (0..appended).zip(&mut proposals) {
             self.bytes -= Entry::command_weight_bytes(&proposal.command);
@@ -132,9 +167,11 @@ impl ForwardedProposals {
     pub(super) fn on_tick(&mut self, state: &mut NodeState) {
         let is_lost = |batch: &mut Batch| state.now() >= batch.deadline;
         let Some(mut batch) = self.in_flight.take_if(is_lost) else { return };
-        if batch.attempts < ATTEMPTS_MAX {
-            batch.attempts += 1;
-            self.send(state, batch);
+        if batch.has_attempts_left(state) {
+            batch.attempts = batch.attempts.saturating_add(1);
+            let commands =
+                if batch.large_bytes().is_some() { Vec::new() } else { batch.commands() };
+            self.send(state, commands, batch);
             return;
         }
         for proposal in &batch.sent.proposals {
@@ -172,19 +209,23 @@ impl ForwardedProposals {
         self.last_number += 1;
         let id = ProposeId { forwarding, number: self.last_number };
         let sent = SentProposals { proposals, term: state.term(), commit: state.commit_index() };
-        self.send(state, Batch { id, sent, attempts: 1, deadline: state.now() });
+        let batch = Batch { id, sent, attempts: 1, deadline: state.now() };
+        self.send(state, batch.commands(), batch);
     }
 
-    fn send(&mut self, state: &mut NodeState, mut batch: Batch) {
-        batch.deadline = state.now().after(state.config().election_timeout_min / 2);
-        let commands =
-            batch.sent.proposals.iter().map(|proposal| proposal.command.clone()).collect();
+    fn send(&mut self, state: &mut NodeState, commands: Vec<Bytes>, mut batch: Batch) {
+        batch.deadline = state.now().after(attempt_time(state));
         let propose = Propose { id: batch.id, round: state.term.leader_round(), commands };
         self.in_flight = Some(batch);
         if let Some(leader) = state.leader() {
             state.send(leader, Body::Propose(propose));
         }
     }
+}
+
+/// How long the node waits for a response before it repeats a message.
+fn attempt_time(state: &NodeState) -> Duration {
+    state.config().election_timeout_min / 2
 }
 
 /// Whether the leader is known and accepts proposals of this node. While the disk is stalled the node

@@ -62,10 +62,11 @@ impl Windows {
         Self { own, bytes_max, peers, answers, has_queued }
     }
 
-    /// Sends a message of a group, now or in its turn. One without entries waits only for those of its own group.
+    /// Sends a message of a group, now or in its turn. One without entries waits at most for those of its own group.
     pub(super) fn send(&self, message: Message, transport: &dyn Transport) {
         let has_entries = message.body().weight_bytes() > 0;
-        if !has_entries && (!self.has_queued.load(Ordering::Acquire) || is_of_election(&message)) {
+        if !has_entries && (!self.has_queued.load(Ordering::Acquire) || overtakes_entries(&message))
+        {
             return transport.send(message);
         }
         let mut peers = lock(&self.peers);
@@ -203,12 +204,16 @@ fn weight(message: &Message) -> u64 {
     ENVELOPE_BYTES + message.body().weight_bytes()
 }
 
-const fn is_of_election(message: &Message) -> bool {
+/// Elections, and what a follower needs to keep its leader while its forwarded commands wait.
+const fn overtakes_entries(message: &Message) -> bool {
     matches!(
         message.body(),
         Body::PreVote(_)
             | Body::PreVoteResponse(_)
             | Body::RequestVote(_)
             | Body::RequestVoteResponse(_)
+            | Body::AppendEntriesResponse(_)
+            | Body::TimeoutNowResponse(_)
+            | Body::ReadIndex(_)
     )
 }

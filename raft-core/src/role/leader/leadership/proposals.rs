@@ -38,7 +38,8 @@ impl Leader {
         match self.forwarded.examine(from, &propose) {
             Arrival::New => {}
             Arrival::Repeated(response) => {
-                state.send(from, Body::ProposeResponse(response));
+                // The first response may wait behind entries.
+                state.send_urgent(from, Body::ProposeResponse(response));
                 return;
             }
             Arrival::Outdated => return,
