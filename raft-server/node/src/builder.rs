@@ -19,6 +19,7 @@ use tracing::Span;
 use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
 use crate::driver::HostedDriver;
+use crate::driver::ages::Ages;
 use crate::driver::pending_requests::PendingRequests;
 use crate::driver::{Connections, Driver};
 use crate::error::{BoxError, StartError};
@@ -348,7 +349,8 @@ impl NodeBuilder {
     /// committed, and the state machine does not get to it. Set it to more than the longest command takes:
     /// a leader whose state machine is [stalled](crate::Health::Stalled) for so long gives way to a healthier voter.
     /// The default is 5 seconds, or ten times
-    /// [`election_timeout_min`](raft_core::Settings::election_timeout_min) if that is longer.
+    /// [`election_timeout_min`](raft_core::Settings::election_timeout_min) if that is longer. With the default, a command
+    /// of 64 KiB or more gets another second for each 16 KB, so that it can pass a narrow link.
     #[must_use]
     pub fn response_time_max(mut self, time_max: Duration) -> Self {
         self.response_time_max = Some(time_max);
@@ -440,8 +442,8 @@ impl NodeBuilder {
             snapshots.watch_space(&host);
         }
         let usual = RESPONSE_TIME_MAX.max(config.election_timeout_min.saturating_mul(10));
-        let response_time_max = self.response_time_max.unwrap_or(usual);
-        let requests = PendingRequests::new(self.queues, response_time_max, Arc::clone(&counters));
+        let ages = self.response_time_max.map_or_else(|| Ages::extending_large(usual), Ages::new);
+        let requests = PendingRequests::new(self.queues, ages, Arc::clone(&counters));
         let identity = config.identity();
         let holds = LogHolds::new(self.kept_at_start, &core);
         let mut shared =

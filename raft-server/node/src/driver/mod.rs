@@ -1,6 +1,6 @@
 //! The task that owns the core, and the requests that it has taken.
 
-mod ages;
+pub(crate) mod ages;
 mod announcements;
 mod connections;
 mod cycle;

@@ -57,8 +57,8 @@ struct Charged {
 
 #[derive(Debug)]
 enum Pending {
-    /// Waits for the output of the state machine.
-    Proposal(ProposalSender),
+    /// Waits for the output of the state machine. A large one has a later end.
+    Proposal(ProposalSender, Option<Timestamp>),
     /// Waits until the state is fresh enough.
     Barrier(ReadSender<Freshness>),
     /// Waits until the state is fresh enough for the query to be submitted.
@@ -76,7 +76,7 @@ enum Pending {
 
 impl Pending {
     const fn is_proposal(&self) -> bool {
-        matches!(self, Self::Proposal(_))
+        matches!(self, Self::Proposal(..))
     }
 }
 
@@ -90,15 +90,14 @@ pub(crate) enum AdmittedRead {
 }
 
 impl PendingRequests {
-    /// A proposal or a read ends after `time_max` at the latest.
-    pub(crate) fn new(limits: QueueLimits, time_max: Duration, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(limits: QueueLimits, ages: Ages, counters: Arc<Counters>) -> Self {
         Self {
             requests: FxHashMap::default(),
             proposals: 0,
             bytes: 0,
             last: 0,
             ended: Vec::new(),
-            ages: Ages::new(time_max),
+            ages,
             now: Timestamp(0),
             requests_max: limits.pending_max,
             bytes_max: limits.pending_bytes_max,
@@ -145,11 +144,12 @@ impl PendingRequests {
             if matches!(
                 request,
                 Pending::Transfer(_) | Pending::MembershipChange(_) | Pending::Ended
-            ) {
+            ) || matches!(request, Pending::Proposal(_, end) if self.ages.keeps(*end, now))
+            {
                 continue;
             }
             match std::mem::replace(request, Pending::Ended) {
-                Pending::Proposal(outcome) => {
+                Pending::Proposal(outcome, _) => {
                     self.proposals -= 1;
                     self.counters.proposals_failed_otherwise.add(1);
                     let _ = outcome.send(Err(ProposeError::Unknown { leader }));
@@ -179,7 +179,8 @@ impl PendingRequests {
             let _ = outcome.send(Err(busy(Budget::Pending).into()));
             return None;
         }
-        let id = self.insert(Pending::Proposal(outcome), 0);
+        let end = self.ages.extended_end(command.len(), self.now);
+        let id = self.insert(Pending::Proposal(outcome, end), 0);
         Some(Proposal { id, command })
     }
 
@@ -244,7 +245,7 @@ impl PendingRequests {
         let Response { id, outcome: result } = response;
         let Charged { request, bytes, admitted } = self.remove(id)?;
         match request {
-            Pending::Proposal(outcome) => {
+            Pending::Proposal(outcome, _) => {
                 self.count_refused_proposal(&result);
                 let _ = outcome.send(Err(propose_error(result)));
             }
@@ -316,7 +317,7 @@ impl PendingRequests {
                     let _ = outcome.send(Err(ChangeMembershipError::Unknown { leader }));
                     continue;
                 }
-                Pending::Proposal(outcome) => {
+                Pending::Proposal(outcome, _) => {
                     let _ = outcome.send(Err(ProposeError::Unknown { leader }));
                     &self.counters.proposals_failed_otherwise
                 }
@@ -358,7 +359,7 @@ impl PendingRequests {
     ) {
         let mut ended = std::mem::take(&mut self.ended);
         for (id, result) in results {
-            if let Some(Charged { request: Pending::Proposal(outcome), admitted, .. }) =
+            if let Some(Charged { request: Pending::Proposal(outcome, _), admitted, .. }) =
                 self.remove(id)
             {
                 ended.push((admitted, outcome, result));
