@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::congestion::CubicConfig;
 use quinn::{AckFrequencyConfig, IdleTimeout, ServerConfig, TransportConfig, VarInt};
 
 use crate::config::QuicConfig;
+use crate::congestion::{ACK_EVERY_PACKETS, ShortQueues};
 use crate::datagram_size::mtu_discovery;
 use crate::error::TransportError;
 use crate::tls::{self, Protocol};
@@ -36,7 +36,7 @@ pub(crate) fn transport_config(
         // of a stream with a higher priority.
         .send_fairness(true)
         .initial_rtt(INITIAL_RTT)
-        .congestion_controller_factory(Arc::new(congestion_control()))
+        .congestion_controller_factory(Arc::new(ShortQueues))
         .mtu_discovery_config(Some(mtu_discovery()))
         // Responses carry acknowledgements, so fewer packets of acknowledgements alone are needed.
         .ack_frequency_config(Some(ack_frequency()));
@@ -57,12 +57,6 @@ pub(crate) fn server_config(
         .incoming_buffer_size(INCOMING_BYTES_MAX)
         .incoming_buffer_size_total(INCOMING_BYTES_TOTAL_MAX);
     Ok(server_config)
-}
-
-fn congestion_control() -> CubicConfig {
-    let mut cubic = CubicConfig::default();
-    cubic.initial_window(INITIAL_WINDOW_BYTES);
-    cubic
 }
 
 fn ack_frequency() -> AckFrequencyConfig {
@@ -90,10 +84,3 @@ pub(crate) const RECEIVE_WINDOW_BYTES: u32 = STREAM_WINDOW_BYTES * STREAMS_MAX;
 /// The assumed round-trip time before one is measured, for local networks: a lost first packet is
 /// sent again after 150 ms. The default of QUIC leads to one second.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
-/// A peer acknowledges after this many packets, or after 25 ms. The number must be below the size
-/// of a small congestion window: otherwise the sender waits those 25 ms each time the window is
-/// full.
-const ACK_EVERY_PACKETS: u32 = 4;
-/// The initial congestion window. Connections between followers are idle until a leader is elected,
-/// which may then have to send a large append at once.
-const INITIAL_WINDOW_BYTES: u64 = 256 * 1024;

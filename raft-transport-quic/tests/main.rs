@@ -6,6 +6,7 @@ mod authority;
 mod conformance;
 mod firewall;
 mod large_append;
+mod narrow_links;
 mod pairs;
 mod peer_rules;
 mod raw;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU64;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -50,8 +51,18 @@ struct State {
     last: BTreeMap<(IpAddr, IpAddr), Duration>,
     /// When a link has sent all that it got.
     free_at: BTreeMap<(IpAddr, IpAddr), Duration>,
+    uplinks: BTreeMap<IpAddr, Uplink>,
+    latency: Duration,
     /// Rises with each socket and each datagram.
     number: u64,
+}
+
+/// A link that all datagrams of one address pass.
+#[derive(Debug)]
+struct Uplink {
+    bytes_per_second: NonZeroU64,
+    queue: Duration,
+    free_at: Duration,
 }
 
 /// A port, whether or not a socket is bound to it.
@@ -84,6 +95,8 @@ impl LossyUdp {
             names: BTreeMap::new(),
             last: BTreeMap::new(),
             free_at: BTreeMap::new(),
+            uplinks: BTreeMap::new(),
+            latency: Duration::ZERO,
             number: 0,
         };
         Self { shared, state: Arc::new(Mutex::new(state)) }
@@ -123,6 +136,18 @@ impl LossyUdp {
         self.state().conditions = conditions;
     }
 
+    /// From now on all datagrams from this address share one link. Those that would wait there for longer than
+    /// `queue` are lost.
+    pub fn limit_uplink(&self, from: IpAddr, bytes_per_second: NonZeroU64, queue: Duration) {
+        let uplink = Uplink { bytes_per_second, queue, free_at: Duration::ZERO };
+        self.state().uplinks.insert(from, uplink);
+    }
+
+    /// From now on every datagram takes this time in addition to its random delay.
+    pub fn set_latency(&self, latency: Duration) {
+        self.state().latency = latency;
+    }
+
     /// Cuts the way from one address to another.
     pub fn cut(&self, from: IpAddr, to: IpAddr) {
         self.state().cuts.insert((from, to));
@@ -144,13 +169,14 @@ impl LossyUdp {
             return self.shared.count(|count| count.losses += 1);
         }
         let conditions = state.conditions;
+        let left_at = state.pass_uplink(link.0, self.shared.elapsed(), content.len());
         let free_at = state.free_at.entry(link).or_default();
-        let Some(sent_at) = conditions.sent_at(self.shared.elapsed(), content.len(), free_at)
+        let Some(sent_at) = left_at.and_then(|at| conditions.sent_at(at, content.len(), free_at))
         else {
             return self.shared.count(|count| count.losses += 1);
         };
         let Conditions { is_ordered, duplicated, delay_millis, .. } = conditions;
-        let mut due = sent_at + random_delay(&mut state.prng, delay_millis);
+        let mut due = sent_at + state.latency + random_delay(&mut state.prng, delay_millis);
         if is_ordered {
             let last = state.last.entry(link).or_insert(due);
             due = due.max(*last);
@@ -178,6 +204,17 @@ impl State {
     /// Whether a datagram that is sent now over a link is lost.
     fn loses(&mut self, link: (IpAddr, IpAddr)) -> bool {
         self.cuts.contains(&link) || self.prng.below(1_000) < self.conditions.lost
+    }
+
+    /// When a datagram has left its sender; `None` if it is lost there.
+    fn pass_uplink(&mut self, from: IpAddr, now: Duration, bytes: usize) -> Option<Duration> {
+        let Some(uplink) = self.uplinks.get_mut(&from) else { return Some(now) };
+        let begins = now.max(uplink.free_at);
+        (begins - now <= uplink.queue).then(|| {
+            let nanos = bytes as u64 * 1_000_000_000 / uplink.bytes_per_second;
+            uplink.free_at = begins + Duration::from_nanos(nanos);
+            uplink.free_at
+        })
     }
 
     fn next_number(&mut self) -> u64 {
