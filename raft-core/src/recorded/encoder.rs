@@ -11,7 +11,7 @@ use crate::types::{ClusterId, GroupId, Incarnation, LogId, LogIndex, NodeId, Req
 pub(crate) type Envelope = (ClusterId, GroupId, NodeId, Incarnation, NodeId, Option<Incarnation>);
 
 /// The format that this release writes. The first change of a form after a release raises it.
-pub(crate) const FORMAT: u64 = 2;
+pub(crate) const FORMAT: u64 = 3;
 
 /// The envelopes that later messages can name by a number.
 pub(super) const ENVELOPES_MAX: usize = 100;

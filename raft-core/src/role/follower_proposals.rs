@@ -69,14 +69,14 @@ recorded!(Batch { id, sent, attempts, deadline });
 
 impl Batch {
     /// The weight of the commands, if the message is large.
-    fn large_bytes(&self) -> Option<u64> {
+    fn large_bytes(&self, state: &NodeState) -> Option<u64> {
         let weights = self.sent.proposals.iter().map(|it| Entry::command_weight_bytes(&it.command));
-        Some(weights.sum()).filter(|&bytes| bytes >= LARGE_BYTES_MIN)
+        Some(weights.sum()).filter(|&bytes| bytes >= LARGE_BYTES_MIN && state.expects_narrow_links)
     }
 
     fn has_attempts_left(&self, state: &NodeState) -> bool {
         let Some(further) = self.attempts.checked_sub(ATTEMPTS_MAX) else { return true };
-        let millis = self.large_bytes().unwrap_or(0) / BYTES_PER_MILLISECOND_MIN;
+        let millis = self.large_bytes(state).unwrap_or(0) / BYTES_PER_MILLISECOND_MIN;
         attempt_time(state).saturating_mul(further) < Duration::from_millis(millis)
     }
 
@@ -130,7 +130,10 @@ impl ForwardedProposals {
     pub(super) fn on_response(&mut self, state: &mut NodeState, response: ProposeResponse) {
         let ProposeResponse { id, first, appended, refusal } = response;
         let Some(mut batch) = self.in_flight.take_if(|batch| batch.id == id) else { return };
-        if appended == 0 && refusal.is_none() && batch.attempts > 1 && batch.large_bytes().is_some()
+        if appended == 0
+            && refusal.is_none()
+            && batch.attempts > 1
+            && batch.large_bytes(state).is_some()
         {
             self.last_number += 1;
             batch.id.number = self.last_number;
@@ -170,7 +173,7 @@ impl ForwardedProposals {
         if batch.has_attempts_left(state) {
             batch.attempts = batch.attempts.saturating_add(1);
             let commands =
-                if batch.large_bytes().is_some() { Vec::new() } else { batch.commands() };
+                if batch.large_bytes(state).is_some() { Vec::new() } else { batch.commands() };
             self.send(state, commands, batch);
             return;
         }

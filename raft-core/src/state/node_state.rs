@@ -67,6 +67,9 @@ pub(crate) struct NodeState {
     pub(crate) observations: Observations,
     pub(crate) outbox: Outbox,
     pub(crate) effects: Effects,
+    /// False only in the replay of release 0.1.2 or 0.1.3, whose leaders and followers send other messages when a
+    /// response is late. A replay that differed there would skip the very calls that explain an election.
+    pub(crate) expects_narrow_links: bool,
 }
 
 recorded! {
@@ -74,6 +77,7 @@ recorded! {
         now, log, settings, term, memberships, incarnations, agreement, candidacy, vote_withholding,
         failed_leaderships, transfer, random, persists, fetches, apply, undecided, unanswered,
         freshness, snapshots, restore, observations, outbox, effects,
+        expects_narrow_links since 3 = false,
     }
 }
 
@@ -120,6 +124,7 @@ impl NodeState {
             observations: Observations::default(),
             outbox: Outbox::default(),
             effects: Effects::default(),
+            expects_narrow_links: true,
         })
     }
 

@@ -37,9 +37,12 @@ impl Leader {
         let is_member = state.membership().contains(from);
         match self.forwarded.examine(from, &propose) {
             Arrival::New => {}
+            // The first response may wait behind entries.
+            Arrival::Repeated(response) if state.expects_narrow_links => {
+                return state.send_urgent(from, Body::ProposeResponse(response));
+            }
             Arrival::Repeated(response) => {
-                // The first response may wait behind entries.
-                state.send_urgent(from, Body::ProposeResponse(response));
+                state.send(from, Body::ProposeResponse(response));
                 return;
             }
             Arrival::Outdated => return,

@@ -182,7 +182,7 @@ impl Replication {
                 }
                 let base = base_for(from, state.log(), &state.memberships);
                 let last = progress.last_permitted(state.log().last().index);
-                if state.config().urgent_heartbeats && progress.probes_beyond(match_index) {
+                if progress.probes_beyond(match_index) && urgent::overtakes_probes(state) {
                     progress.raise_match_index(match_index, self.round);
                 } else {
                     progress.on_matched(match_index, base, last, self.round);
@@ -375,7 +375,10 @@ fn rejection_cause(
                 Some(sent) if agrees_to >= sent => RejectionCause::PrevNotSent { sent },
                 // It has waited behind entries that have arrived. If later ones are lost, the match
                 // index stops rising, and the rejection of a later round shows the loss.
-                None if progress.heartbeats.is_full() && round < progress.matched_in => {
+                None if state.expects_narrow_links
+                    && progress.heartbeats.is_full()
+                    && round < progress.matched_in =>
+                {
                     RejectionCause::Outdated
                 }
                 Some(_) | None => RejectionCause::Mismatch,
@@ -384,7 +387,7 @@ fn rejection_cause(
         // The probe has arrived, and its acknowledgement waits for the disk. That acknowledgement
         // would not end a further probe.
         ReplicationMode::Probe { outstanding: Some(_) }
-            if state.config().urgent_heartbeats && agrees_to >= progress.next_index =>
+            if urgent::overtakes_probes(state) && agrees_to >= progress.next_index =>
         {
             RejectionCause::PrevNotSent { sent: agrees_to }
         }

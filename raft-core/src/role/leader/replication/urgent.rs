@@ -29,13 +29,24 @@ pub(super) fn send_heartbeat(
         }
         ReplicationMode::Snapshot(_) => (false, base_for(peer, state.log(), &state.memberships)),
     };
-    if has_entries_in_flight || is_late(state, progress, round) {
+    let waits = if state.expects_narrow_links {
+        has_entries_in_flight || is_late(state, progress, round)
+    } else {
+        let is_replicated = matches!(progress.mode, ReplicationMode::Replicate { .. });
+        is_replicated && has_entries_in_flight && state.log().term_at(index).is_some()
+    };
+    if waits {
         // The term of a compacted entry is not known. Every log agrees at its origin.
         let prev = state.log().term_at(index).map_or(LogId::ORIGIN, |term| LogId::new(term, index));
         let slice = LogSlice::of_own_log(prev, Entries::new());
         let commit = state.commit_index();
         state.send_urgent(peer, Body::AppendEntries(AppendEntries { slice, commit, round }));
     }
+}
+
+/// Whether a response during a probe may be one to an urgent heartbeat.
+pub(super) fn overtakes_probes(state: &NodeState) -> bool {
+    state.config().urgent_heartbeats && state.expects_narrow_links
 }
 
 /// Whether the response to the last heartbeat is missing. That heartbeat may wait behind entries that the progress
