@@ -180,8 +180,7 @@ impl PendingRequests {
             return None;
         }
         let end = self.ages.extended_end(command.len(), self.now);
-        let id = self.insert(Pending::Proposal(outcome, end), 0);
-        Some(Proposal { id, command })
+        Some(Proposal { id: self.insert(Pending::Proposal(outcome, end), 0), command })
     }
 
     /// Admits a read unless its caller no longer waits or the limits refuse it.

@@ -4,6 +4,7 @@ mod announcement;
 mod contact;
 mod declined;
 mod members;
+mod rejection;
 mod thrifty;
 mod urgent;
 mod withheld;
@@ -12,6 +13,7 @@ mod witnesses;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use self::rejection::{Rejection, RejectionCause, rejection_cause};
 use super::snapshots;
 use crate::entries::{Entries, count_within};
 use crate::entry::Entry;
@@ -325,89 +327,6 @@ fn report_lost_entries(
         progress.acknowledgement_fell = true;
         let (from, to) = (progress.match_index, last_index);
         state.effects.event(Event::AcknowledgementFell { follower, from, to });
-    }
-}
-
-/// Why a follower rejected an append.
-enum RejectionCause {
-    /// An append was lost, or the logs disagree.
-    Mismatch,
-    /// The follower has every entry that was sent; the prev of the heartbeat is an entry that was
-    /// not sent yet.
-    PrevNotSent {
-        /// The last entry that had been sent when the heartbeat was.
-        sent: LogIndex,
-    },
-    /// The follower has handled the snapshot that was delivered to it, and needs another one.
-    SnapshotInVain,
-    /// None that matters: the logs are known to agree at this index by now, or a probe is
-    /// outstanding.
-    Outdated,
-}
-
-/// The rejection of an append.
-struct Rejection {
-    round: Round,
-    prev_index: LogIndex,
-    last_index: LogIndex,
-    /// The hint, if it is an entry of the leader's log; else zero.
-    agrees_to: LogIndex,
-    /// The base of the leader's log.
-    base: LogIndex,
-}
-
-fn rejection_cause(
-    state: &NodeState,
-    progress: &Progress,
-    rejection: &Rejection,
-) -> RejectionCause {
-    let &Rejection { round, prev_index, last_index, agrees_to, base } = rejection;
-    if prev_index <= progress.match_index {
-        return RejectionCause::Outdated;
-    }
-    match &progress.mode {
-        ReplicationMode::Replicate { .. } if last_index < progress.match_index => {
-            // A log is never shorter than what its node has acknowledged.
-            RejectionCause::Outdated
-        }
-        ReplicationMode::Replicate { .. } => {
-            match progress.heartbeats.last_sent_at(round, prev_index) {
-                Some(sent) if agrees_to >= sent => RejectionCause::PrevNotSent { sent },
-                // It has waited behind entries that have arrived. If later ones are lost, the match
-                // index stops rising, and the rejection of a later round shows the loss.
-                None if state.expects_narrow_links
-                    && progress.heartbeats.is_full()
-                    && round < progress.matched_in =>
-                {
-                    RejectionCause::Outdated
-                }
-                Some(_) | None => RejectionCause::Mismatch,
-            }
-        }
-        // The probe has arrived, and its acknowledgement waits for the disk. That acknowledgement
-        // would not end a further probe.
-        ReplicationMode::Probe { outstanding: Some(_) }
-            if urgent::overtakes_probes(state) && agrees_to >= progress.next_index =>
-        {
-            RejectionCause::PrevNotSent { sent: agrees_to }
-        }
-        // Messages keep their order: a response to a heartbeat that was sent after the probe shows
-        // that the probe is lost or was rejected.
-        ReplicationMode::Probe { outstanding: Some(probe) } => {
-            if prev_index == progress.next_index.previous() || round > *probe {
-                RejectionCause::Mismatch
-            } else {
-                RejectionCause::Outdated
-            }
-        }
-        ReplicationMode::Probe { outstanding: None } => RejectionCause::Mismatch,
-        // The follower rejects every heartbeat until it has the snapshot. Once its log reaches the
-        // leader's, it needs no snapshot any more.
-        ReplicationMode::Snapshot(_) if agrees_to >= base => RejectionCause::Mismatch,
-        ReplicationMode::Snapshot(snapshot) if snapshot.is_handled(round) => {
-            RejectionCause::SnapshotInVain
-        }
-        ReplicationMode::Snapshot(_) => RejectionCause::Outdated,
     }
 }
 
