@@ -45,6 +45,7 @@ const WAITS: &[(&str, &str)] = &[
     ("raft-server/node/tests/site.rs", "its time is virtual"),
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),
     ("raft-transport-quic/src/port_watch.rs", "its time is virtual"),
+    ("raft-transport-quic/tests/narrow_links.rs", "its time is virtual"),
     ("raft-server/service/src/etcd_port/http2.rs", "its time is virtual"),
     ("raft-server/service/src/service/freshness/barriers.rs", "its time is virtual"),
 ];
