@@ -17,6 +17,7 @@ fn each_key_has_one_owner_and_a_linearizable_history() {
         "snapshots over merges",
         "faults of engines",
         "lost disks",
+        "machines of earlier clusters",
         "crashes",
         "cuts",
     ] {

@@ -1,5 +1,6 @@
 //! Splits, merges and moves. The testkit has their random runs.
 
+mod deletion_log;
 mod lost_disks;
 mod proofs;
 mod site;

@@ -65,7 +65,7 @@ pub(super) async fn settle(hosts: &Hosts) {
 
 async fn check_settled(hosts: &Hosts) -> Result<(), String> {
     let held = held(hosts);
-    for node in hosts.machines.ids() {
+    for node in hosts.ids() {
         let (host, shards) = hosts.running(node).ok_or_else(|| format!("host {node} is down"))?;
         let place = hosts.place(node);
         let stored = place.snapshots.list().unwrap_or_default().into_iter().map(|it| it.0);

@@ -29,7 +29,7 @@ use crate::node_swarm::shared::Shared;
 use crate::simulation::is_simulated;
 
 /// The shard that begins with all keys.
-const FIRST: GroupId = GroupId(1);
+pub(super) const FIRST: GroupId = GroupId(1);
 pub(super) const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 /// The incarnation of each host's first disk, and how far that of the next disk is from it.
 const FIRST_DISK: u64 = 1_000_001;
@@ -64,16 +64,27 @@ pub(super) struct Place {
 impl Hosts {
     pub(super) fn new(world: &Arc<Shared>, setup: Setup) -> Self {
         let observers = Observers::Groups(Vec::new());
+        let machines = setup.hosts + u64::from(setup.seed % 5 == 2);
         Self {
             world: Arc::clone(world),
             setup,
-            machines: Machines::new(world, setup.hosts, observers, Conditions::GOOD)
+            machines: Machines::new(world, machines, observers, Conditions::GOOD)
                 .with_history(true),
             ledger: Arc::new(Ledger::new(world)),
             histories: (0..KEYS).map(|_| History::default()).collect(),
             moves: tokio::sync::Mutex::default(),
-            places: (1..=setup.hosts).map(|id| (NodeId(id), Mutex::default())).collect(),
+            places: (1..=machines).map(|id| (NodeId(id), Mutex::default())).collect(),
         }
+    }
+
+    /// The hosts of the cluster.
+    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.setup.hosts).map(NodeId)
+    }
+
+    /// The machine of an earlier cluster, which some runs have.
+    pub(super) fn outsider(&self) -> Option<NodeId> {
+        Some(NodeId(self.setup.hosts + 1)).filter(|it| self.places.contains_key(it))
     }
 
     pub(super) fn any(&self) -> NodeId {
@@ -177,7 +188,7 @@ impl Hosts {
         }
     }
 
-    fn builder(&self, node: NodeId) -> GroupHostBuilder {
+    pub(super) fn builder(&self, node: NodeId) -> GroupHostBuilder {
         let (world, machine, place) = (&self.world, self.machines.get(node), self.place(node));
         // In every other run the clock is early when a disk is replaced.
         let distance = DISK_DISTANCE * place.lost_disks;

@@ -2,6 +2,7 @@
 
 mod aftermath;
 mod checked;
+mod earlier_cluster;
 mod engines;
 mod hosts;
 mod requests;

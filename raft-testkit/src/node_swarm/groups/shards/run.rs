@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::hosts::{FOUNDERS, Hosts};
-use super::{aftermath, requests};
+use super::{aftermath, earlier_cluster, requests};
 use crate::node_swarm::groups::runner::GroupFailure;
 use crate::node_swarm::groups::setup::Setup;
 use crate::node_swarm::groups::statistics::GroupStatistics;
@@ -27,7 +27,8 @@ const RUN_MAX: Duration = Duration::from_secs(600);
 /// Random runs of three to five hosts whose [shards](raft_server_groups::shards) split, merge and move, in virtual time.
 ///
 /// Operators begin and abort operations at once, while clients read and write. Hosts have the faults of machines and of
-/// the network, crash before and after the writes of their engines, and one may lose its disk. The rules:
+/// the network, crash before and after the writes of their engines, and one may lose its disk, also under a clock that is early.
+/// In some runs a machine of an earlier cluster has the same keys. The rules:
 ///
 /// - Each key has one owner, and a linearizable history.
 /// - Members agree on their shard, and only faults stop them.
@@ -89,7 +90,10 @@ async fn run(seed: u64) -> (GroupStatistics, Option<GroupFailure>) {
 
 async fn run_on(hosts: &Arc<Hosts>) {
     let world = &hosts.world;
-    for node in hosts.machines.ids() {
+    if let Some(node) = hosts.outsider() {
+        tokio::spawn(earlier_cluster::run(Arc::clone(hosts), node));
+    }
+    for node in hosts.ids() {
         tokio::spawn(Arc::clone(hosts).keep_running(node));
         tokio::spawn(requests::maintain(Arc::clone(hosts), node));
     }
@@ -128,7 +132,7 @@ async fn cause_fault(hosts: Arc<Hosts>, node: NodeId) {
     let Some((host, shards)) = hosts.running(node) else { return };
     if let Fault::LoseDisks { .. } | Fault::Replace { .. } = fault {
         // Every shard survives the loss of one disk, at any moment.
-        if hosts.machines.ids().into_iter().all(|it| hosts.place(it).lost_disks == 0) {
+        if hosts.ids().all(|it| hosts.place(it).lost_disks == 0) {
             hosts.ledger.count("lost disks");
             hosts.wipe(node);
         }
