@@ -89,16 +89,19 @@ fn votes_do_not_count_because_a_request_of_the_same_incarnation_was_accepted() {
 /// The number of a successor is lower if its clock was early.
 #[test]
 fn voter_with_an_old_configuration_follows_a_successor_with_a_lower_number() {
-    let mut node = Single::new(pinned(&[(1, 1), (2, 5), (3, 1)]));
-    node.receive(3, 1, append_of(entry(1)));
     let append = || {
         let slice = LogSlice::empty(entry(1));
         Body::AppendEntries(AppendEntries { slice, commit: LogIndex(0), round: Round(1) })
     };
-    node.receive_from((2, 4), 1, append());
-    assert!(node.refusal().is_some(), "no later configuration has this term");
-    node.receive_from((2, 4), 2, append());
-    assert_eq!((node.refusal(), node.node.status().leader), (None, Some(NodeId(2))));
+    let only_met = Membership::of_voters([1, 2, 3].map(NodeId));
+    for membership in [pinned(&[(1, 1), (2, 5), (3, 1)]), only_met] {
+        let mut node = Single::new(membership);
+        node.receive_from((2, 5), 1, append_of(entry(1)));
+        node.receive_from((2, 4), 1, append());
+        assert!(node.refusal().is_some(), "no later configuration has this term");
+        node.receive_from((2, 4), 2, append());
+        assert_eq!((node.refusal(), node.node.term()), (None, Term(2)));
+    }
 }
 
 #[test]

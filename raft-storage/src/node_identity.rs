@@ -2,9 +2,8 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::sync::{LazyLock, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
 
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
 
@@ -14,6 +13,9 @@ use crate::host_group::HOST_GROUP;
 use crate::{FileLogOptions, FileLogStore};
 #[cfg(feature = "rocksdb")]
 use crate::{RocksLogStore, RocksOptions};
+
+/// As in [`Incarnation::created_at`].
+const INCARNATIONS_OF_A_MILLISECOND: u64 = 1 << 12;
 
 /// The identity of a node whose data begins now, in group 0: a new incarnation.
 ///
@@ -32,17 +34,26 @@ use crate::{RocksLogStore, RocksOptions};
 /// [`IdentityFile`]: crate::data_directory::IdentityFile
 #[must_use]
 pub fn new_identity(cluster: ClusterId, node: NodeId) -> Identity {
-    /// The lowest incarnation after those that this process has created.
-    static NEXT: AtomicU64 = AtomicU64::new(0);
+    /// The last incarnation that this process has created, and when.
+    static LAST: Mutex<Option<(Incarnation, Instant)>> = Mutex::new(None);
     /// The operating system provides the keys of this hasher. It is drawn once: the highest of several numbers
     /// would be about the same in every process whose clock is not set.
     static RANDOM: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
 
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    // The clock alone does not order two stores of the same millisecond.
-    NEXT.fetch_max(Incarnation::created_at(since_1970, *RANDOM).get(), Ordering::Relaxed);
-    let incarnation = Incarnation(NEXT.fetch_add(1, Ordering::Relaxed));
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    let least = last.map_or(Incarnation(0), |(last, at)| after(last, at.elapsed()));
+    let incarnation = Incarnation::created_at(since_1970, *RANDOM).max(least);
+    *last = Some((incarnation, Instant::now()));
     Identity { cluster, group: GroupId(0), node, incarnation }
+}
+
+/// The lowest incarnation so long after another, also if the clock stands or was set back. It grows as the clock would make
+/// it: a host of many groups counts up from its incarnation, and must not reach that of its next disk.
+fn after(last: Incarnation, elapsed: Duration) -> Incarnation {
+    let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+    let distance = millis.saturating_mul(INCARNATIONS_OF_A_MILLISECOND).max(1);
+    Incarnation(last.get().saturating_add(distance))
 }
 
 /// The identity in a directory, or a new one. That of another node stays as it is, so that the store refuses
@@ -168,6 +179,13 @@ mod tests {
         assert!(there.is_sorted());
         let distinct: BTreeSet<_> = here.iter().chain(&there).collect();
         assert_eq!(distinct.len(), here.len() + there.len());
+    }
+
+    /// The members of a group on the first disk have the numbers 7, 8, 9 and so on.
+    #[test]
+    fn next_disk_leaves_room_for_the_members_of_the_last_one_although_the_clock_stands() {
+        assert_eq!(after(Incarnation(7), Duration::ZERO), Incarnation(8));
+        assert!(after(Incarnation(7), Duration::from_secs(1)) > Incarnation(1_000_000));
     }
 
     /// Programs that chose the incarnation themselves keep their data.

@@ -87,8 +87,8 @@ impl Incarnations {
         let (current, pinned) = (self.current(peer), membership.incarnation(peer));
         let configuration = sender_configuration(message, last_log);
         // A successor may have a lower number than its predecessor.
-        let may_be_admitted = pinned
-            .is_some_and(|it| it == sender || configuration == SenderConfiguration::MayBeLater);
+        let may_be_admitted =
+            pinned == Some(sender) || configuration == SenderConfiguration::MayBeLater;
         if let Some(current) = current.filter(|&current| current > sender && !may_be_admitted) {
             return Err(MessageRefusal::SupersededSender { sender, current });
         }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::{LogStore, SnapshotSource};
-use raft_core::{LogId, LogIndex, MembershipChange, NodeId, Payload, Record, RoleKind};
+use raft_core::{
+    Incarnation, LogId, LogIndex, MembershipChange, NodeId, Payload, Record, RoleKind,
+};
 use raft_server_node::{
     Conflict, Exclusion, NewCluster, Node, SnapshotOptions, StartError, StopReason, Yielded,
 };
@@ -133,7 +135,8 @@ async fn wiped_founder_that_hears_of_its_past_begins_nothing_and_is_admitted_wit
     }
 }
 
-/// An old command names a predecessor, which may even run. It must not replace the healthy member.
+/// An old command names a predecessor, which may even run. It must not replace the healthy member. The admission
+/// of a wrong number is undone.
 #[tokio::test(start_paused = true)]
 async fn lower_incarnation_is_admitted_only_if_it_runs_and_is_a_successor() {
     let mut site = Site::default();
@@ -158,6 +161,9 @@ async fn lower_incarnation_is_admitted_only_if_it_runs_and_is_a_successor() {
     site.has_early_clocks = true;
     let third = site.start(3, |node| node).await.identity().incarnation;
     assert!(third < first);
+    site.nodes[&2].replace_member(node, third, WAIT_MAX).await.unwrap();
+    site.change(2, MembershipChange::Replace { node, incarnation: Incarnation(u64::MAX / 2) })
+        .await;
     site.nodes[&2].replace_member(node, third, WAIT_MAX).await.unwrap();
     site.stop(&[1]).await;
     site.write(3, "with its vote").await;

@@ -38,13 +38,23 @@ impl Gate {
         table.learn(&Fact::of(&shard));
         // A refusal removes the snapshot, to which the log may be reset already.
         if !table.incoming.contains_key(&(self.group, last.index)) {
-            self.check(&table, &shard)?;
+            self.check_offer(&table, &shard)?;
         }
         table.members.entry(self.group).and_modify(|member| {
             member.offered.insert(0, (last, shard));
             member.offered.truncate(OFFERS_MAX);
         });
         Ok(())
+    }
+
+    /// A restore does not ask for the proof again: a restart forgets it, and the log is reset by then.
+    fn check_offer(&self, table: &Table, shard: &Shard) -> Result<(), StorageFailure> {
+        let unproven = self.check(table, shard)?.filter(|&it| !table.may_replace(it, shard));
+        unproven.map_or(Ok(()), |source| {
+            Err(StorageFailure::of(format!(
+                "it has the keys of the frozen shard {source} on this host: it waits for the proof of that shard's merge, or until that shard is destroyed"
+            )))
+        })
     }
 
     /// Returns the frozen source that a snapshot with this description replaces, or why it cannot be installed now.
@@ -86,7 +96,8 @@ impl SnapshotGate for Gate {
         let mut table = self.local.table();
         let offers = table.members.get_mut(&self.group).map(|member| &mut member.offered);
         let offer = offers.and_then(|all| all.extract_if(.., |offer| offer.0 == last).last());
-        let Some((_, shard)) = offer.filter(|(_, shard)| self.check(&table, shard).is_ok()) else {
+        let Some((_, shard)) = offer.filter(|(_, shard)| self.check_offer(&table, shard).is_ok())
+        else {
             return Admission::Wait;
         };
         // The quorum that has committed a split has the only copies of the child's data, until the child has its own.

@@ -34,6 +34,11 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
         let is_own = registry.is_of_this_disk(incarnation)
             || registry.identity_of(group).incarnation == incarnation
             || registry.has_had(incarnation);
+        if !is_own && record.stage == Stage::Empty && !registry.has(group) {
+            // It has neither data nor a log, and release 0.1.3 may have given it the incarnation of another disk.
+            engine.remove(group, None)?;
+            continue;
+        }
         if !is_own || record.shard.group != group {
             return Err(StorageFailure::of(format!(
                 "the engine has shard {group} of another log: if this host has lost its log, move the engine's data away too"
@@ -60,18 +65,18 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         return Ok(());
     };
     let _alone = life.lock().await;
-    let (record, is_leaving, merge, heard) = {
+    let (record, is_leaving, known, heard) = {
         let table = local.table();
         let Some(it) = table.members.get(&group).filter(|it| Arc::ptr_eq(&it.life, &life)) else {
             return Ok(());
         };
-        (it.record.clone(), it.is_leaving, it.merge, it.own.clone())
+        (it.record.clone(), it.is_leaving, it.proof, it.own.clone())
     };
     let registry = &local.parts.registry;
     let is_destroyed = registry.identity_of(group).incarnation > record.incarnation;
     if !is_leaving {
         let taken = record.shard.frozen().filter(|_| record.stage == Stage::Merged);
-        let proof = match taken.map(Proof::Taken).or(merge) {
+        let proof = match taken.map(Proof::Taken).or(known) {
             None if is_destroyed => Some(Proof::Tombstone),
             None => removal(local, &record, heard).await,
             known => known,
@@ -80,6 +85,9 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
             return if registry.has(group) { Ok(()) } else { create(local, record).await };
         };
         if !local.table().begin_leaving(group) {
+            // A snapshot of its target may replace it.
+            let final_proof = Some(proof).filter(|_| is_destroyed);
+            local.table().members.entry(group).and_modify(|it| it.proof = it.proof.or(final_proof));
             return Ok(());
         }
         let history = record.shard.history.map(HistoryId).map(tracing::field::display);

@@ -186,7 +186,10 @@ fn judge(
         };
     }
     if let Some(own) = table.claimant(&shard.keys) {
-        return Verdict::Unrelated(Some(own));
+        let lags = |it: &Shard| it.may_precede_split_of(shard) || shard.may_precede_split_of(it);
+        let is_explained = table.shard(own).is_some_and(lags)
+            || shard.history.is_some_and(|it| table.proof(it, &shard.keys.start).is_some());
+        return if is_explained { Verdict::Leave } else { Verdict::Unrelated(Some(own)) };
     }
     if !shard.has(local.node()) && !is_destination {
         return Verdict::Leave;

@@ -174,6 +174,13 @@ impl Shard {
         self.members().any(is_shared)
     }
 
+    /// Whether this looks like a parent that has yet to split `child` off.
+    pub(super) fn may_precede_split_of(&self, child: &Self) -> bool {
+        self.epoch < child.epoch
+            && self.keys.can_split_at(&child.keys.start)
+            && self.shares_a_disk(child)
+    }
+
     /// The child or the source that it waits for.
     pub(super) fn partner(&self) -> Option<GroupId> {
         match self.change.as_ref()? {

@@ -42,8 +42,8 @@ pub(super) struct Member {
     pub(super) fence: Arc<Mutex<bool>>,
     /// Locked while it is created or removed.
     pub(super) life: Arc<tokio::sync::Mutex<()>>,
-    /// The proof that the shard was merged away, if another host has sent it.
-    pub(super) merge: Option<Proof>,
+    /// Why it may be deleted, if another host has sent the proof of its merge, or the embedder has destroyed it.
+    pub(super) proof: Option<Proof>,
     /// The hosts of a shard that seems to have taken its keys. They are asked for that proof.
     pub(super) rivals: Vec<NodeId>,
     /// Whether its removal from this host is decided.
@@ -129,6 +129,13 @@ impl Table {
         self.starting_in(&shard.keys).find(is_other).map_or(Ok(source), Err)
     }
 
+    /// Whether the snapshot of a target proves the merge of this frozen source, or other proof is known. The target may have
+    /// aborted that merge, and have taken the keys from a shard that was created in place of the source.
+    pub(super) fn may_replace(&self, source: GroupId, snapshot: &Shard) -> bool {
+        self.shard(snapshot.group).is_some_and(|target| target.since == snapshot.since)
+            || self.members.get(&source).is_some_and(|it| it.proof.is_some())
+    }
+
     /// The source that is frozen on this host for the merge that a target is in.
     pub(super) fn source_of(&self, target: GroupId) -> Option<&Shard> {
         let merge = self.shard(target)?.merging()?;
@@ -193,7 +200,7 @@ impl Table {
         let Some(&group) = self.starts.get(&merged.start) else { return };
         let proof = Proof::Merge { shard, host, epoch: merged.epoch };
         self.update(group, |it| {
-            it.record.shard.history == Some(merged.history) && it.merge.replace(proof).is_none()
+            it.record.shard.history == Some(merged.history) && it.proof.replace(proof).is_none()
         });
     }
 
@@ -241,7 +248,7 @@ impl Table {
 impl Member {
     /// Whether it has to ask other hosts, although its shard may have a leader.
     pub(super) const fn is_in_doubt(&self) -> bool {
-        self.record.shard.change.is_some() || self.merge.is_some() || !self.rivals.is_empty()
+        self.record.shard.change.is_some() || self.proof.is_some() || !self.rivals.is_empty()
     }
 
     fn new(record: Record) -> Self {
@@ -249,7 +256,7 @@ impl Member {
             record,
             fence: Arc::default(),
             life: Arc::default(),
-            merge: None,
+            proof: None,
             rivals: Vec::new(),
             is_leaving: false,
             offered: Vec::new(),
@@ -277,7 +284,7 @@ pub(super) fn keep_later(known: &mut Option<Box<Fact>>, fact: &Fact) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::Membership;
+    use raft_core::{Membership, Term};
 
     use super::super::steps::{Operation, Step, after_step};
     use super::*;
@@ -310,6 +317,22 @@ mod tests {
             let fact = if is_of_release_0_1_3 { Fact::of(&target.shard) } else { target.fact() };
             table.learn(&fact);
             assert_eq!(table.members[&GroupId(2)].target.is_some(), cluster == 1);
+        }
+    }
+
+    #[tokio::test]
+    async fn snapshot_replaces_a_frozen_source_only_with_the_proof_of_its_merge() {
+        let [target, source] = merging(1);
+        let keys = KeyRange::new(b"a", b"z");
+        let merged = Shard { keys, epoch: 1, change: None, ..target.shard.clone() };
+        let after_another = Shard { since: LogId::new(Term(9), LogIndex(9)), ..merged.clone() };
+        let mut table = Table::default();
+        [target, source].into_iter().for_each(|it| table.put(it));
+        assert!(table.may_replace(GroupId(2), &merged));
+        for (history, is_proven) in [(22, false), (12, true)] {
+            let proof = MergedShard { epoch: 1, history, start: b"m".into() };
+            table.on_merged(GroupId(1), NodeId(2), &proof);
+            assert_eq!(table.may_replace(GroupId(2), &after_another), is_proven);
         }
     }
 

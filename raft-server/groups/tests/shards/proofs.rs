@@ -1,7 +1,8 @@
 //! A host deletes a shard only on proof from that shard's own past, and joins no unrelated shard.
 
 use raft_core::ports::PeerAddress;
-use raft_core::{GroupId, NodeId};
+use raft_core::{Body, GroupId, NodeId};
+use raft_server_groups::Finding;
 use raft_server_groups::shards::KeyRange;
 use tokio::time::sleep;
 
@@ -136,4 +137,37 @@ async fn proof_of_a_merge_follows_its_key_through_merges_splits_moves_and_restar
     until("it is deleted", || site.host(3).is_destroyed(OLD)).await;
     site.shift(4, NEW, 5, 3).await;
     assert_eq!(site.has(3, b"m").await, Some(true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn shard_of_an_earlier_cluster_with_the_same_id_and_keys_is_reported() {
+    let mut site = Site::new(4).await;
+    site.found(LEFT, KeyRange::default(), &[1, 2, 4]).await;
+    site.stop(&[4]).await;
+    site.wipe(&[1, 2], Clock::Right).await;
+    site.found(LEFT, KeyRange::default(), &[1, 2, 3]).await;
+    site.start(&[4]).await;
+    sleep(LONG).await;
+    assert!((1..=4).all(|node| site.host(node).groups() == [LEFT]));
+    let is_of_host_4 = |it: &Finding| matches!(it, Finding::GroupRefused(LEFT, NodeId(4), _));
+    assert!(site.host(1).explain().findings.iter().any(is_of_host_4));
+}
+
+/// An operator who destroyed the source, as the finding advises, would stop the target's member.
+#[tokio::test(start_paused = true)]
+async fn source_on_a_host_whose_target_lags_is_not_reported() {
+    let site = Site::new(3).await;
+    site.found(LEFT, KeyRange::default(), &[1, 2, 3]).await;
+    site.split(1, LEFT, b"m", RIGHT).await;
+    site.member(1, LEFT).await.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    let mut has_reported = false;
+    site.drop_messages(move |message| {
+        let is_dropped = has_reported && (message.group, message.to) == (LEFT, NodeId(3));
+        has_reported |= message.from == NodeId(3) && matches!(message.body(), Body::Propose(_));
+        is_dropped
+    });
+    site.at(1).merge(LEFT, b"m", PATIENCE).await.unwrap();
+    sleep(LONG).await;
+    assert_eq!(site.host(3).groups(), [LEFT, RIGHT]);
+    assert!(!reports(&site, 1, RIGHT, 3));
 }

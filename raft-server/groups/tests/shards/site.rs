@@ -1,10 +1,11 @@
 //! Hosts with shards of words, in virtual time. A test stops them, and replaces their disks.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::ports::PeerAddress;
-use raft_core::{GroupId, Identity, Incarnation, NodeId};
+use raft_core::{GroupId, Identity, Incarnation, Message, NodeId};
 use raft_server_groups::GroupHost;
 use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
 use raft_server_node::typed::encode;
@@ -13,7 +14,7 @@ use raft_storage::{MemLogStore, MemSnapshotStores};
 use raft_transport_mem::Hub;
 use tokio::time::{Instant, sleep};
 
-use super::world::Words;
+use super::world::{Filter, Filtered, Words};
 use crate::cluster::{CLUSTER, PATIENCE, until, voters};
 
 /// Many election timeouts.
@@ -25,6 +26,7 @@ pub(super) struct Site {
     pub(super) hub: Hub,
     pub(super) disks: BTreeMap<u64, Disk>,
     hosts: BTreeMap<u64, GroupHost>,
+    filter: Filter,
     starts: u64,
 }
 
@@ -47,7 +49,8 @@ impl Site {
     pub(super) async fn new(count: u64) -> Self {
         let disk = |node| (node, Disk::empty(Incarnation(100 * DISK_DISTANCE + node)));
         let disks = (1..=count).map(disk).collect();
-        let mut site = Self { hub: Hub::new(), disks, hosts: BTreeMap::new(), starts: 0 };
+        let filter: Filter = Arc::new(Mutex::new(Box::new(|_| false)));
+        let mut site = Self { hub: Hub::new(), disks, hosts: BTreeMap::new(), filter, starts: 0 };
         for node in 1..=count {
             site.start(&[node]).await;
         }
@@ -63,7 +66,7 @@ impl Site {
     pub(super) async fn try_start(&mut self, node: u64) -> Result<(), ShardError> {
         self.starts += 1;
         let (Disk { incarnation, log, snapshots }, hub) = (&self.disks[&node], self.hub.clone());
-        let (incarnation, began) = (*incarnation, Instant::now());
+        let (incarnation, began, filter) = (*incarnation, Instant::now(), Arc::clone(&self.filter));
         let identity =
             Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(node), incarnation };
         let builder = GroupHost::builder(identity)
@@ -72,7 +75,7 @@ impl Site {
             .peers(self.disks.keys().map(|&peer| PeerAddress::new(NodeId(peer), "")).collect())
             .store(log.restarted())
             .snapshots(snapshots.restarted())
-            .connect(move |inbox| Ok(hub.join(NodeId(node), inbox)));
+            .connect(move |inbox| Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter)))));
         let host = builder.start().await.unwrap();
         let shards = Shards::open(&host, MemoryEngine::<Words>::new(&host)).await?;
         assert!(shards.recover().await.failed.is_empty());
@@ -103,6 +106,10 @@ impl Site {
             self.replace_disk(node, clock);
         }
         self.start(nodes).await;
+    }
+
+    pub(super) fn drop_messages(&self, is_dropped: impl FnMut(&Message) -> bool + Send + 'static) {
+        *self.filter.lock().unwrap() = Box::new(is_dropped);
     }
 
     pub(super) fn host(&self, node: u64) -> &GroupHost {

@@ -109,7 +109,8 @@ impl Life {
     }
 
     /// The version that a request of this leader names, if it may admit an incarnation below the pinned one: only that of a
-    /// successor, because an old command would replace a healthy member. Without introductions the core decides alone.
+    /// node that runs in place of the pinned one, because an old command would replace a healthy member. Without
+    /// introductions the core decides alone.
     pub(crate) fn version_to_admit(
         &mut self,
         (node, incarnation): (NodeId, Incarnation),
@@ -119,7 +120,14 @@ impl Life {
         let (version, members) = &self.own.in_force;
         let higher = members.incarnation(node).filter(|&it| self.has_history && it > incarnation);
         let Some(admitted) = higher else { return Ok(if_version) };
-        if self.successors(node).any(|it| it == incarnation) {
+        let own = &self.own.description;
+        let runs = |number| {
+            let mut senders = self.gate.introduced().map(|it| &it.0.sender);
+            senders.any(|it| (it.cluster, it.node, it.incarnation) == (own.cluster, node, number))
+        };
+        // The second case undoes the admission of a wrong number.
+        if self.successors(node).any(|it| it == incarnation) || runs(incarnation) && !runs(admitted)
+        {
             return Ok(if_version.or(Some(*version)));
         }
         self.ask_each([node], around.core.config().heartbeat_interval, around);
