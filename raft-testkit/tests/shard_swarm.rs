@@ -14,6 +14,7 @@ fn each_key_has_one_owner_and_a_linearizable_history() {
         "moves",
         "aborted merges",
         "aborted moves",
+        "refused moves",
         "snapshots over merges",
         "faults of engines",
         "lost disks",

@@ -65,6 +65,7 @@ mod over_quic;
 mod parts;
 mod rate;
 mod registry;
+mod replacement;
 mod salvage;
 mod scheduling;
 pub mod shards;

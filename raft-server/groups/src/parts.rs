@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::{GroupId, Identity, Prng, Settings};
+use raft_core::{GroupId, Identity, NodeId, Prng, Settings};
 use raft_server_node::hosted::{SnapshotPermits, Vitals};
 use raft_server_node::{
     CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, Problem, ProblemKind,
@@ -79,6 +79,15 @@ pub(crate) struct Operating {
 impl Parts {
     pub(crate) fn is_draining(&self) -> bool {
         self.scheduler.is_draining.load(Ordering::Relaxed)
+    }
+
+    /// Whether a host takes leaderships and members. A peer that drains or is low on space states that it leads the most groups.
+    pub(crate) fn accepts_load(&self, host: NodeId) -> bool {
+        if host == self.identity.node {
+            return !self.is_draining() && !self.scheduler.is_low_on_space.load(Ordering::Relaxed);
+        }
+        let led = self.watcher.with(|it| it.peers().find(|&(peer, _)| peer == host)?.1);
+        led.is_some_and(|it| it < u64::MAX)
     }
 
     /// The handles of the groups that are running, ascending.

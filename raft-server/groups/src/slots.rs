@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use raft_core::ports::{Inbox, PeerAddress};
-use raft_core::{GroupId, Identity, Membership, NodeId};
+use raft_core::{GroupId, Identity, LogIndex, Membership, NodeId};
 use raft_server_node::hosted::{Doorbell, prefetch};
 use raft_server_node::{HostFinding, HostInsight};
 use rustc_hash::FxHashMap;
@@ -24,6 +24,8 @@ pub(crate) struct Slot {
     /// As the driver has published them.
     pub(crate) is_asleep: AtomicBool,
     pub(crate) is_queued: AtomicBool,
+    /// The last entry that is committed, and durable here.
+    pub(crate) stored: AtomicU64,
     /// Whether the group has had a request lately, at any member.
     pub(crate) is_wanted: AtomicBool,
     /// Set when the start of the group has ended, or its driver.
@@ -46,6 +48,15 @@ pub(crate) struct SlotState {
     /// Those of [`Signal::Support`]: a leadership that is offered, and the members that are absent from an offer.
     pub(crate) leadership: Option<(NodeId, SleepPoint)>,
     pub(crate) absent: BTreeMap<NodeId, SleepPoint>,
+    /// The successor that a replacement waits for, and its last answer.
+    probed: Option<(NodeId, Position)>,
+}
+
+/// The last entries that a member has stored and applied.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Position {
+    pub(crate) stored: LogIndex,
+    pub(crate) applied: LogIndex,
 }
 
 /// What the host tells a driver.
@@ -80,6 +91,7 @@ impl Slot {
             signals: AtomicU8::new(0),
             is_asleep: AtomicBool::new(false),
             is_queued: AtomicBool::new(false),
+            stored: AtomicU64::new(0),
             is_wanted: AtomicBool::new(false),
             has_one_end: AtomicBool::new(false),
             sampler: Sampler::default(),
@@ -190,6 +202,22 @@ impl Slots {
     pub(crate) fn signal(&self, group: GroupId, signal: Signal) {
         if let Some(slot) = self.get(group) {
             slot.signal(signal);
+        }
+    }
+
+    /// What the member on this host has answered since the last call. Zero if it has not.
+    pub(crate) fn take_answer(&self, group: GroupId, host: NodeId) -> Position {
+        let last =
+            self.get(group).and_then(|it| it.state().probed.replace((host, Position::default())));
+        last.filter(|&(of, _)| of == host).map(|(_, position)| position).unwrap_or_default()
+    }
+
+    /// Notes a part of a host's answer, if that is awaited.
+    pub(crate) fn on_answer(&self, group: GroupId, host: NodeId, note: impl FnOnce(&mut Position)) {
+        if let Some(slot) = self.get(group)
+            && let Some((_, position)) = slot.state().probed.as_mut().filter(|it| it.0 == host)
+        {
+            note(position);
         }
     }
 

@@ -1,6 +1,7 @@
 //! A state machine and a log store that a test can hold up.
 
 use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -9,6 +10,16 @@ use raft_core::ports::{
 };
 use raft_core::{Entry, LogId, LogIndex, Persist, Recovered};
 use raft_storage::MemLogStore;
+
+/// A command that takes time, and so many clients of it that each waits for longer than any election timeout.
+pub(crate) const SLOW: &[u8] = b"slow";
+pub(crate) const CLIENTS: u64 = 250;
+
+pub(crate) fn take_time(command: &[u8]) {
+    if command == SLOW {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
 
 /// Calls wait while it is closed.
 #[derive(Clone, Default)]
@@ -77,6 +88,7 @@ impl StateMachine for Text {
         if !self.gate.pass() {
             return Err(ApplyError::Command { reason: "the gate fails".to_owned() });
         }
+        take_time(command);
         self.text.extend_from_slice(command);
         Ok(self.text.clone().into())
     }

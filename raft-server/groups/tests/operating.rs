@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::ports::PeerAddress;
-use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
+use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId, Priority};
 use raft_server_groups::watch::first_voter;
 use raft_server_groups::{Decommission, Finding, GroupHost, GroupHostBuilder, MemberReport, Start};
 use raft_transport_mem::Hub;
+use tokio::task::JoinSet;
 
 use crate::cluster::{PATIENCE, builder, create, member, read, three_hosts, until, voters, write};
-use crate::machine::{Gate, Text};
+use crate::machine::{CLIENTS, Gate, SLOW, Text};
 
 const GROUPS: u64 = 6;
 
@@ -195,6 +196,61 @@ async fn decommission_keeps_the_old_voter_until_its_replacement_has_caught_up() 
     work.await.unwrap();
     assert_members(&hosts[1], 1, &[2, 3]).await;
     assert_members(&hosts[1], 0, &[2, 3]).await;
+}
+
+/// The learner replays the log at the pace at which the others apply it, so its state machine never catches up.
+#[tokio::test]
+async fn decommission_replaces_a_voter_of_an_overloaded_group() {
+    let hub = Hub::new();
+    let (hosts, mut clients) = (three_hosts(&hub, |it| it).await, JoinSet::new());
+    create(&hosts, 0..1).await;
+    lead(&hosts[0], 0).await;
+    let spare = spare_host(&hub, &hosts).await;
+    for _ in 0..CLIENTS {
+        let member = member(&hosts[0], 0);
+        clients.spawn(async move {
+            loop {
+                let _ = member.propose_within(SLOW.into(), PATIENCE).await;
+            }
+        });
+    }
+    until("the log is long", || member(&hosts[0], 0).applied_index().get() > CLIENTS).await;
+    let plan = Decommission::new(NodeId(3)).replacements([NodeId(4)]);
+    hosts[1].decommission(&plan, PATIENCE).await.unwrap();
+    clients.shutdown().await;
+    assert_members(&hosts[1], 0, &[1, 2, 4]).await;
+    spare.shutdown().await;
+}
+
+/// The only voter has no one to transfer to.
+#[tokio::test]
+async fn decommission_of_a_leader_waits_for_no_election_timeout_and_passes_its_priority_on() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, patient).await;
+    create(&hosts[..1], 0..1).await;
+    create(&hosts[..2], 1..2).await;
+    for group in 0..2 {
+        hosts[2].create(GroupId(group), Start::join(), Text::default()).await.unwrap();
+        lead(&hosts[0], group).await;
+        let learner = MembershipChange::AddLearner { node: NodeId(3), info: MemberInfo::default() };
+        let raise = MembershipChange::SetPriority { node: NodeId(1), priority: Priority(200) };
+        for change in [learner, raise] {
+            member(&hosts[0], group)
+                .change_membership_within(change, None, PATIENCE)
+                .await
+                .unwrap();
+        }
+        read(&hosts[2], group).await;
+    }
+    let plan = Decommission::new(NodeId(1)).replacements([NodeId(3)]);
+    let work = async {
+        hosts[2].decommission(&plan, PATIENCE).await.unwrap();
+        join_all((0..2).map(|group| read(&hosts[2], group))).await;
+    };
+    tokio::time::timeout(PATIENCE / 2, work).await.unwrap();
+    for group in 0..2 {
+        assert_eq!(member(&hosts[2], group).committed_membership().priority(NodeId(3)).0, 200);
+    }
 }
 
 #[tokio::test]

@@ -37,6 +37,7 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/groups/tests/cluster.rs",
         "polls the status of hosts; the pause only frees the core",
     ),
+    ("raft-server/groups/tests/machine.rs", "a slow state machine is what the tests need"),
     ("raft-server/node/tests/histories.rs", "its time is virtual"),
     ("raft-server/node/tests/managed.rs", "its time is virtual"),
     ("raft-server/node/tests/may_stop.rs", "its time is virtual"),

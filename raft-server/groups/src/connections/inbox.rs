@@ -1,12 +1,13 @@
 //! The receiving side of the transport.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::ports::{
     BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
 };
-use raft_core::{Body, GroupId, Identity, Message, NodeId, wire};
+use raft_core::{Body, GroupId, Identity, LogIndex, Message, NodeId, wire};
 
 use raft_server_node::hosted::Occasion;
 
@@ -195,19 +196,24 @@ impl HostInbox {
                 self.unknown.shard_port().iter().for_each(|it| it.on_note(from, &note))
             }
             Note::Space(level) => watcher.peer_space.on_stated(from, level),
-            Note::Probe(group) => {
-                if let Some(applied) = self.unknown.applied_by_ordinary(group) {
-                    // The sender asks again.
-                    let _ = watcher.wires.send_note(from, &Note::Runs(group, applied));
-                }
-            }
+            Note::Probe(group) => self.on_probe(watcher, from, group),
             Note::Runs(group, applied) => {
-                lock(&watcher.probed).entry((group, from)).and_modify(|it| *it = applied);
+                watcher.slots.on_answer(group, from, |it| it.applied = applied);
                 self.unknown.shard_port().inspect(|it| it.on_ordinary_group(group));
             }
+            Note::Stored(group, at) => watcher.slots.on_answer(group, from, |it| it.stored = at),
             Note::Refused(group, refusal) => {
                 of_member(group).iter().for_each(|slot| on_refused(slot, from, refusal));
             }
+        }
+    }
+
+    fn on_probe(&self, watcher: &Watcher, from: NodeId, group: GroupId) {
+        let Some(applied) = self.unknown.applied_by_ordinary(group) else { return };
+        let stored = watcher.slots.get(group).map_or(0, |it| it.stored.load(Ordering::Relaxed));
+        for note in [Note::Stored(group, LogIndex(stored)), Note::Runs(group, applied)] {
+            // The sender asks again.
+            let _ = watcher.wires.send_note(from, &note);
         }
     }
 

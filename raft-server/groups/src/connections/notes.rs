@@ -49,6 +49,8 @@ pub(crate) enum Note {
     Probe(GroupId),
     /// The sender runs this group, which is not a shard, and has applied this entry.
     Runs(GroupId, LogIndex),
+    /// The sender has this committed entry in its log. It precedes each `Runs`.
+    Stored(GroupId, LogIndex),
 }
 
 /// The host messages that wait for the transport, by peer.
@@ -107,7 +109,7 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    fn samples() -> [(Note, &'static [u8]); 11] {
+    fn samples() -> [(Note, &'static [u8]); 12] {
         let (group, point) = (GroupId(7), SleepPoint { term: Term(2), last: LogIndex(9) });
         let beacon =
             Beacon { hears_you: true, connected: vec![PEER], leading: 5, followed: vec![6] };
@@ -123,6 +125,7 @@ mod tests {
             (Note::Space(SpaceLevel::Exhausted), &[10, 2]),
             (Note::Probe(group), &[11, 7]),
             (Note::Runs(group, LogIndex(9)), &[12, 7, 9]),
+            (Note::Stored(group, LogIndex(9)), &[13, 7, 9]),
         ]
     }
 

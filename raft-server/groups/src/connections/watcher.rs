@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use raft_core::{GroupId, Identity, LogIndex, Membership, NodeId};
+use raft_core::{GroupId, Identity, Membership, NodeId};
 
 use super::liveness::Liveness;
 use super::notes::Note;
@@ -38,8 +38,6 @@ pub(crate) struct Watcher {
     pub(crate) liveness: Liveness,
     space: Arc<Space>,
     pub(crate) peer_space: PeerSpace,
-    /// The applied indexes of other hosts' members. Only a decommission adds and removes keys.
-    pub(crate) probed: Mutex<BTreeMap<(GroupId, NodeId), LogIndex>>,
     /// The leaderships that this host supports for members that it does not run. Locked before the watch.
     absent: Mutex<BTreeMap<GroupId, AbsentMember>>,
 }
@@ -62,7 +60,6 @@ impl Watcher {
             liveness,
             space,
             peer_space: PeerSpace::default(),
-            probed: Mutex::default(),
             absent,
         }
     }

@@ -1,26 +1,21 @@
 //! Takes a host out of all its groups.
 //!
-//! Each step follows from the plan and the membership alone, and names the version of that membership. So a decommission
-//! stores nothing, continues after a crash at any step, and may run on several hosts at once.
-//!
-//! One change exchanges the old voter for the new voter. Between two changes, a group would look like a larger group.
+//! It chooses the successors, and the [`Replacement`] changes the memberships. A decommission stores nothing, continues after a
+//! crash at any step, and may run on several hosts at once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use raft_core::{
-    GroupId, LogIndex, MemberInfo, Membership, MembershipChange, NodeId, Participation,
-    ReadConsistency,
-};
+use raft_core::{GroupId, Membership, NodeId, Participation, ReadConsistency};
 use raft_server_node::NodeHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::unfinished::Unfinished;
 use crate::connections::{Note, ShardPort};
 use crate::host::GroupHost;
+use crate::replacement::{Next, Replacement, Successor};
 use crate::unpoisoned::lock;
 use crate::watch::first_voter;
 
@@ -41,9 +36,6 @@ pub struct Decommission {
     voters_min: Option<usize>,
     replacements: BTreeSet<NodeId>,
 }
-
-/// The entry that a learner has to apply, and since when. It has caught up if that takes less than an election timeout.
-type Round = Option<(LogIndex, Instant)>;
 
 /// Why a group still has the host.
 enum Obstacle {
@@ -77,7 +69,7 @@ impl Decommission {
     }
 
     /// The new voter of a membership that has the host; `None` if it needs none.
-    fn replacement(
+    fn successor(
         &self,
         group: GroupId,
         membership: &Membership,
@@ -96,14 +88,6 @@ impl Decommission {
         let node = learner.or_else(|| first_voter(group, &candidates, takes_members));
         node.map(Some).ok_or(Obstacle::Lasting(NO_REPLACEMENT))
     }
-
-    /// Makes a learner a voter in place of the host.
-    fn exchange(&self, membership: &Membership, learner: NodeId) -> MembershipChange {
-        let (mut voters, mut learners) = (membership.voters.clone(), membership.learners.clone());
-        voters.remove(&self.host);
-        voters.extend(learners.take(&learner));
-        MembershipChange::Set { voters, learners, nodes: BTreeMap::new() }
-    }
 }
 
 /// Decommissioning.
@@ -114,7 +98,7 @@ impl GroupHost {
     ///
     /// A replacement catches up before the old member is removed. Its host must [join](crate::Start::join) an ordinary group
     /// when it is [told of it](Self::on_unknown_group). A shard [moves](crate::shards::Shards::move_member) its member.
-    /// A witness is replaced by a witness.
+    /// A witness is replaced by a witness, and a priority passes to the replacement. A leader first transfers its leadership.
     ///
     /// # Errors
     /// The groups that remain after `time_max`, or that cannot move. The work stops then, or when the future is dropped,
@@ -130,7 +114,6 @@ impl GroupHost {
         let reasons = Mutex::new(BTreeMap::new());
         let work = async {
             let _alone = self.parts().operating.decommission.lock().await;
-            lock(&self.parts().watcher.probed).clear();
             let reasons = &reasons;
             let leave = |group| {
                 self.leave_group(group, plan, move |it| drop(lock(reasons).insert(group, it)))
@@ -171,7 +154,7 @@ impl GroupHost {
     async fn leave_group(&self, group: GroupId, plan: &Decommission, report: impl Fn(Obstacle)) {
         let settings = &self.parts().settings;
         let patience = settings.election_timeout_min.saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
-        let (mut responded, mut round) = (Instant::now(), None);
+        let (mut responded, mut replacement) = (Instant::now(), Replacement::default());
         while responded.elapsed() < patience {
             let Some(member) = self.group(group) else {
                 // It may be starting or being collected, and other hosts can move a shard that has stopped here.
@@ -186,7 +169,7 @@ impl GroupHost {
             if self.has_left(plan.host, &member) {
                 return;
             }
-            let stepped = self.take_step(&member, plan, &mut round, patience).await;
+            let stepped = self.take_step(&member, plan, &mut replacement, patience).await;
             let obstacle = stepped.err().unwrap_or_else(|| Obstacle::Moving(NOT_ENDED.to_owned()));
             match obstacle {
                 Obstacle::Moving(_) => responded = Instant::now(),
@@ -202,7 +185,7 @@ impl GroupHost {
         &self,
         member: &NodeHandle,
         plan: &Decommission,
-        round: &mut Round,
+        replacement: &mut Replacement,
         time_max: Duration,
     ) -> Result<(), Obstacle> {
         let (group, raft) = (member.identity().group, member.status().await.raft);
@@ -223,48 +206,32 @@ impl GroupHost {
         if membership.is_joint() || !membership.contains(plan.host) {
             return Err(waiting("its member here waits for a membership, or was never added"));
         }
-        let committed = raft.commit_index.max(raft.membership_version);
-        let change =
-            match (plan.replacement(group, membership, |it| self.takes_members(it))?, shards) {
-                (None, _) => MembershipChange::Remove { node: plan.host },
-                (Some(to), Some(shards)) => {
-                    let begin = shards
-                        .move_command(group, plan.host, to)
-                        .ok_or_else(|| waiting(NOT_ENDED))?;
-                    return member.propose_within(begin, time_max).await.map(drop).map_err(waiting);
+        let to = plan.successor(group, membership, |it| self.takes_members(it))?;
+        if let Some((to, shards)) = to.zip(shards) {
+            let begin =
+                shards.move_command(group, plan.host, to).ok_or_else(|| waiting(NOT_ENDED))?;
+            return member.propose_within(begin, time_max).await.map(drop).map_err(waiting);
+        }
+        let (parts, to) =
+            (self.parts(), to.map(|node| Successor { node, votes: true, incarnation: None }));
+        match replacement.next(parts, (group, &raft), plan.host, to) {
+            Next::Probe(host) => {
+                if host != parts.identity.node {
+                    let _ = parts.watcher.wires.send_note(host, &Note::Probe(group));
                 }
-                (Some(node), None) if !membership.contains(node) => {
-                    let witness = membership
-                        .is_witness(plan.host)
-                        .then(|| MemberInfo::default().into_witness());
-                    MembershipChange::AddLearner { node, info: witness.unwrap_or_default() }
-                }
-                (Some(node), None) if self.has_caught_up(member, node, committed, round) => {
-                    plan.exchange(membership, node)
-                }
-                (Some(node), None) => return Err(self.lagging(node)),
-            };
-        let changed = member.change_membership_within(change, Some(raft.if_version()), time_max);
-        changed.await.map(drop).map_err(waiting)
-    }
-
-    /// Asks the host of a learner, and judges its previous answer.
-    fn has_caught_up(
-        &self,
-        member: &NodeHandle,
-        learner: NodeId,
-        committed: LogIndex,
-        round: &mut Round,
-    ) -> bool {
-        let (parts, group) = (self.parts(), member.identity().group);
-        let applied = if learner == parts.identity.node {
-            Some(member.applied_index())
-        } else {
-            let _ = parts.watcher.wires.send_note(learner, &Note::Probe(group));
-            lock(&parts.watcher.probed).insert((group, learner), LogIndex::ZERO)
-        };
-        round.take_if(|(_, began)| began.elapsed() > parts.settings.election_timeout_min);
-        applied >= Some(round.get_or_insert_with(|| (committed, Instant::now())).0)
+                Err(self.lagging(host))
+            }
+            Next::Transfer(to) => {
+                let time_max = parts.settings.election_timeout_min;
+                let transfer = member.transfer_leadership_within(Some(to), time_max);
+                transfer.await.map(drop).map_err(waiting)
+            }
+            Next::Change(change) => {
+                let version = Some(raft.if_version());
+                let changed = member.change_membership_within(change, version, time_max);
+                changed.await.map(drop).map_err(waiting)
+            }
+        }
     }
 
     fn lagging(&self, host: NodeId) -> Obstacle {
@@ -276,15 +243,11 @@ impl GroupHost {
         }
     }
 
-    /// A host that drains or is low on space states that it leads the most groups. Release 0.1.2 answers no probe.
+    /// Release 0.1.2 answers no probe.
     fn takes_members(&self, host: NodeId) -> bool {
         let parts = self.parts();
-        if host == parts.identity.node {
-            return !parts.is_draining()
-                && !parts.scheduler.is_low_on_space.load(Ordering::Relaxed);
-        }
-        let led = parts.watcher.with(|it| it.peers().find(|&(peer, _)| peer == host)?.1);
-        led.is_some_and(|it| it < u64::MAX) && !parts.watcher.peer_space.is_unstated_by(host)
+        let answers = host == parts.identity.node || !parts.watcher.peer_space.is_unstated_by(host);
+        answers && parts.accepts_load(host)
     }
 
     /// Whether this member has nothing more to do for the removal of a host.

@@ -3,6 +3,7 @@
 mod announcements;
 mod budget;
 mod elections;
+mod mode;
 mod origin;
 mod schedule;
 mod scheduler;

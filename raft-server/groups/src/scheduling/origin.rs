@@ -1,6 +1,6 @@
 //! What an input of a core means for the sleep of its group.
 
-use raft_core::{Body, Input, Node, Payload, ReadConsistency};
+use raft_core::{Body, Input, Node, NodeId, Payload, ReadConsistency, RoleKind};
 
 /// Who has caused an input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,6 +66,14 @@ pub(super) fn ends_support(input: &Input, core: &Node) -> bool {
             | Input::Campaign
             | Input::StepDown
     ) || matches!(input, Input::PeerUnreachable(peer) if core.leader() == Some(*peer))
+}
+
+/// The leader of this follower, if it has committed a membership in which it does not vote. It has stepped down then.
+pub(super) fn removed_leader(core: &Node) -> Option<NodeId> {
+    let leader = core.leader_in_contact().filter(|_| core.role() == RoleKind::Follower)?;
+    let (index, membership) = core.membership_at(core.commit_index())?;
+    // The membership of an earlier term may be from before the leader was added.
+    (!membership.is_voter(leader) && core.term_at(index) == Some(core.term())).then_some(leader)
 }
 
 /// Whether the core may be able to serve it without a message.

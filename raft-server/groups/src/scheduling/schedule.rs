@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::budget::Share;
 use super::elections::Urgency;
-use super::origin::{Origin, ends_support, has_command, is_local_read};
+use super::mode::Mode;
+use super::origin::{Origin, ends_support, has_command, is_local_read, removed_leader};
 use super::scheduler::Scheduler;
 use super::support::{Offered, Support};
 use crate::observation::HostEvent;
@@ -44,19 +45,6 @@ pub(crate) struct GroupSchedule {
     membership: usize,
     removal: Option<Removal>,
     share: Share,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mode {
-    Awake,
-    /// It is idle and has support, which outlasts the next request.
-    Resting,
-    /// It is idle without support. The next request ends the watch over it.
-    Asleep,
-    /// It waits for a place among the elections of the host.
-    Queued,
-    /// It has one.
-    Campaigning,
 }
 
 impl GroupSchedule {
@@ -281,6 +269,10 @@ impl GroupSchedule {
             self.wake(core, turn.now, false);
             self.lost_leader = core.leader();
         }
+        if let Some(leader) = (!self.watches_leader()).then(|| removed_leader(core)).flatten() {
+            core.wake(turn.now, &[leader]);
+            self.lost_leader = Some(leader);
+        }
         if self.lost_leader.take().is_some_and(|lost| core.leader() == Some(lost)) {
             self.is_early = true;
             return core.leader().map(Input::PeerUnreachable);
@@ -436,6 +428,8 @@ impl GroupSchedule {
 
     fn publish(&mut self, core: &Node) {
         self.slot.sampler.on_cycle();
+        let stored = core.commit_index().min(core.persisted_index());
+        self.slot.stored.store(stored.get(), Ordering::Relaxed);
         // The slot keeps it, so that no other one gets its address.
         let membership = Arc::as_ptr(core.membership()).addr();
         if mem::replace(&mut self.membership, membership) != membership {

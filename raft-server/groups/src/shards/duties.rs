@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use raft_core::{
-    GroupId, Incarnation, LogId, MemberInfo, MembershipChange, PromoteWhen, ReadConsistency,
-};
+use raft_core::{GroupId, LogId, RoleKind};
 use raft_server_node::NodeHandle;
 use tokio::time::{Instant, timeout};
 
 use super::format::{Request, ShardNote, encode};
 use super::local::Local;
 use super::members::settle;
-use super::shard::{Change, Move, Shard};
+use super::moves::Goal;
+use super::shard::{Change, Shard};
 use super::steps::{Step, after_step};
 use crate::error::describe;
+use crate::replacement::Next;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::shards";
@@ -144,54 +144,33 @@ async fn hasten_child(local: &Local, parent: &Shard) {
     }
 }
 
+/// It forwards no request: another leader may have ended the move.
 async fn advance_move(local: &Local, handle: &NodeHandle) -> Option<()> {
-    let version = handle.status().await.raft.if_version();
-    // A new leader may not have applied the end of the move yet.
-    handle.read_barrier(ReadConsistency::Linearizable).await.ok()?;
-    let (shard, destination) = {
-        let table = local.table();
-        let member = table.members.get(&handle.identity().group)?;
-        let is_here = member.record.shard.moving()?.to == local.node();
-        (
-            member.record.shard.clone(),
-            if is_here { Some(member.record.incarnation) } else { member.destination },
-        )
+    let (group, raft) = (handle.identity().group, handle.status().await.raft);
+    let (shard, goal, mut replacement) = {
+        let mut table = local.table();
+        let member = table.members.get_mut(&group).filter(|_| raft.role == RoleKind::Leader)?;
+        let (shard, mover) = (&member.record.shard, member.mover.as_mut()?);
+        let is_here = shard.moving()?.to == local.node();
+        let destination =
+            if is_here { Some(member.record.incarnation) } else { member.destination };
+        let goal = mover.is_informed(shard, &raft).then(|| mover.goal(shard, destination))??;
+        (shard.clone(), goal, mover.replacement)
     };
-    let it = shard.moving()?;
-    if !shard.has(it.from) && shard.is_voter(it.to)
-        || it.is_aborted && !(it.adds && shard.has(it.to) && shard.has(it.from))
-    {
+    let Goal::Replace(from, to) = goal else {
         propose(handle, Step::End(shard.version)).await;
         return Some(());
+    };
+    let next = replacement.next(&local.parts, (group, &raft), from, to);
+    {
+        let mut table = local.table();
+        let member = table.members.get_mut(&group).filter(|it| it.record.shard == shard)?;
+        member.mover.as_mut()?.replacement = replacement;
     }
-    handle
-        .change_membership(next_change(&shard, it, destination)?, Some(version))
-        .await
-        .ok()
-        .map(drop)
-}
-
-/// `None` while the move waits for its destination.
-fn next_change(
-    shard: &Shard,
-    it: Move,
-    destination: Option<Incarnation>,
-) -> Option<MembershipChange> {
-    let node = it.to;
-    if it.is_aborted {
-        return Some(MembershipChange::Remove { node });
+    match next {
+        Next::Probe(host) => local.send(host, &ShardNote::Ask(group, None)),
+        Next::Transfer(to) => drop(handle.transfer_leadership(Some(to)).await),
+        Next::Change(it) => drop(handle.change_membership(it, Some(raft.if_version())).await),
     }
-    let incarnation = destination?;
-    Some(if !shard.has(node) {
-        MembershipChange::AddLearner {
-            node,
-            info: MemberInfo { incarnation: destination, ..MemberInfo::default() },
-        }
-    } else if shard.incarnation(node) != destination {
-        MembershipChange::Replace { node, incarnation }
-    } else if !shard.is_voter(node) {
-        MembershipChange::Promote { node, when: PromoteWhen::Now }
-    } else {
-        MembershipChange::Remove { node: it.from }
-    })
+    Some(())
 }

@@ -33,6 +33,7 @@ mod local;
 mod machine;
 mod members;
 mod memory;
+mod moves;
 mod operations;
 mod port;
 mod proof;

@@ -97,12 +97,12 @@ impl Shards {
         self.within(target, time_max, work).await
     }
 
-    /// Makes the host `to` a voter of a shard, and then removes the member on `from`, whose host deletes its data. `from`
-    /// may be down. Call it at a member that stays.
+    /// Replaces the member on `from` by a member on `to`, which gets its vote, if it has one, and its priority. The host
+    /// `from` may be down, and deletes its data when it learns of the move. Call it at a member that stays.
     ///
     /// # Errors
     /// When the shard is not here, `from` is no member, `to` is not [listed](crate::GroupHost::set_peers), the move is
-    /// [aborted](Self::abort), or the time is over.
+    /// [aborted](Self::abort), or the time is over. When `to` is a member already, unless it is a learner and `from` votes.
     pub async fn move_member(
         &self,
         group: GroupId,
@@ -111,19 +111,30 @@ impl Shards {
         time_max: Duration,
     ) -> Result<(), ShardError> {
         let work = async {
-            let (mut has_begun, is_listed) =
-                (false, self.local.parts.watcher.wires.listed_peers().contains(&to));
+            let is_listed = self.local.parts.watcher.wires.listed_peers().contains(&to);
+            let (mut has_begun, mut votes, mut old) = (false, false, None);
             loop {
                 let shard = self.describe(group, time_max).await?;
+                if !has_begun && shard.has(from) {
+                    (votes, old) = (shard.is_voter(from), shard.incarnation(from));
+                }
+                // The next move may have put a new member on that host already.
+                let has_left = !shard.has(from) || old.is_some() && shard.incarnation(from) != old;
+                let is_placed = shard.is_voter(to) || shard.has(to) && !votes;
                 if shard.activity() == Some(Activity::Moving(from, to)) {
                     has_begun = true;
-                } else if !shard.has(from) && shard.is_voter(to) {
+                } else if has_left && is_placed {
                     return Ok(());
                 } else if has_begun {
                     return Err(ShardError::Aborted(group));
                 } else if !shard.has(from) || from == to || !(is_listed || shard.has(to)) {
                     return Err(ShardError::Invalid(format!(
                         "shard {group} cannot move from host {from} to host {to}: name a member, and another host that is listed"
+                    )));
+                } else if is_placed && shard.is_idle() {
+                    // The step names this version, so no other move gets between this check and its beginning.
+                    return Err(ShardError::Invalid(format!(
+                        "shard {group} has a member on host {to} already, so a move from host {from} would lose a member: name another host, or call `remove_member`"
                     )));
                 }
                 has_begun |=

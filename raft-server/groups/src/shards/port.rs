@@ -110,6 +110,8 @@ impl ShardPort for Local {
             }
             ShardNote::Merged(shard, merged) => self.table().on_merged(shard, from, &merged),
             ShardNote::Tell(fact) => {
+                let slots = &self.parts.watcher.slots;
+                slots.on_answer(fact.shard.group, from, |it| it.applied = fact.applied);
                 on_fact(self, from, &fact).iter().for_each(|it| self.send(from, it))
             }
             ShardNote::Joined(group, since, incarnation) => self.table().update(group, |member| {

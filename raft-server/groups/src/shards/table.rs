@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::format::{Fact, Record, Stage};
 use super::keys::KeyRange;
 use super::lineage::MergedShard;
+use super::moves::Mover;
 use super::proof::Proof;
 use super::shard::Shard;
 use super::strangers::Strangers;
@@ -56,6 +57,8 @@ pub(super) struct Member {
     pub(super) partner: Option<Box<Fact>>,
     /// The member that the destination of its move runs.
     pub(super) destination: Option<Incarnation>,
+    /// Only while it moves a member.
+    pub(super) mover: Option<Box<Mover>>,
     /// When this process has learned of the operation in progress.
     pub(super) begun_at: Instant,
     /// When it has last sent notes, and where it continues in the list of hosts.
@@ -82,6 +85,8 @@ impl Table {
             (member.partner, member.destination, member.sent_at) = (None, None, None);
             member.begun_at = Instant::now();
         }
+        let mover = member.mover.take().filter(|_| member.record.shard.since == since);
+        member.mover = Mover::after(mover, &record.shard);
         member.record = record;
         fact.iter().for_each(|fact| self.learn(fact));
         // A parent whose split has failed may skip it by a snapshot. The host then has to join the child.
@@ -257,6 +262,7 @@ impl Member {
             target: None,
             partner: None,
             destination: None,
+            mover: None,
             begun_at: Instant::now(),
             sent_at: None,
             next_host: 0,

@@ -79,8 +79,11 @@ impl Spreading {
         lacks.filter(|&(_, lack)| lack > tolerance).map(|(peer, lack)| (peer, lack / 2)).collect()
     }
 
-    /// The core itself gives way to a higher priority.
+    /// The core itself gives way to a higher priority. A move may have taken the leadership from the first voter.
     fn successor(&self, parts: &Parts, group: GroupId) -> Option<NodeId> {
+        if parts.unknown.shard_port().is_some_and(|it| it.destination(group).is_some()) {
+            return None;
+        }
         let own = parts.identity.node;
         let membership = &parts.watcher.slots.get(group)?.state().membership.clone()?;
         let first =

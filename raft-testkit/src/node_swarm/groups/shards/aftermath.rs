@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 use super::checked::ONE_OWNER;
 use super::engines::KEYS;
-use super::hosts::Hosts;
-use super::requests::{TIME_MAX, append, read};
+use super::hosts::{FOUNDERS, Hosts};
+use super::requests::{ADMISSIONS, TIME_MAX, append, read};
 
 /// Longer than the pauses between snapshots that were refused.
 const SETTLING_MAX: Duration = Duration::from_secs(180);
@@ -31,6 +31,7 @@ pub(super) async fn watch(hosts: &Hosts) {
                         .world
                         .violate(ONE_OWNER, &format!("host {node} has {shard:?} and {other:?}"));
                 }
+                check_voters(hosts, node, shard);
                 let first =
                     known.entry((shard.group, shard.version)).or_insert_with(|| shard.clone());
                 if first != shard {
@@ -41,6 +42,18 @@ pub(super) async fn watch(hosts: &Hosts) {
                 }
             }
         }
+    }
+}
+
+fn check_voters(hosts: &Hosts, node: NodeId, shard: &Shard) {
+    let member = hosts.running(node).and_then(|(host, _)| host.group(shard.group));
+    let Some(voters) = member.map(|it| it.committed_membership().voters.len()) else { return };
+    // A member that has just been restored may not have published its membership yet.
+    if ![0, FOUNDERS.len()].contains(&voters)
+        && hosts.ledger.state().statistics.count(ADMISSIONS) == 0
+    {
+        let observed = format!("host {node} has {voters} voters in shard {}", shard.group);
+        hosts.world.violate("moves keep the number of voters", &observed);
     }
 }
 

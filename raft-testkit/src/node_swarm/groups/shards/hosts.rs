@@ -43,8 +43,6 @@ pub(super) struct Hosts {
     pub(super) ledger: Arc<Ledger>,
     /// By key.
     pub(super) histories: Vec<History>,
-    /// Held by the operator that begins a move.
-    pub(super) moves: tokio::sync::Mutex<()>,
     places: BTreeMap<NodeId, Mutex<Place>>,
 }
 
@@ -71,7 +69,6 @@ impl Hosts {
                 .with_history(true),
             ledger: Arc::new(Ledger::new(world)),
             histories: (0..KEYS).map(|_| History::default()).collect(),
-            moves: tokio::sync::Mutex::default(),
             places: (1..=setup.hosts).map(|id| (NodeId(id), Mutex::default())).collect(),
         }
     }

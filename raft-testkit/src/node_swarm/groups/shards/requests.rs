@@ -14,6 +14,8 @@ use super::hosts::Hosts;
 use crate::history::{Operation, Seen};
 
 pub(super) const TIME_MAX: Duration = Duration::from_secs(2);
+/// An admission takes the vote of a member, and then gives it one, also if it had none.
+pub(super) const ADMISSIONS: &str = "admissions of successors";
 
 /// Reads and writes until the faults end. Some requests go to any shard, as with an outdated directory.
 pub(super) async fn client(hosts: Arc<Hosts>) {
@@ -131,14 +133,13 @@ async fn move_member(
     from: NodeId,
     to: NodeId,
 ) -> Option<&'static str> {
-    // A move to a voter would leave too few for the loss of a disk.
-    let _alone = hosts.moves.try_lock().ok()?;
-    let shard = shards.describe(shard.group, TIME_MAX).await.ok();
-    let group = shard.filter(|it| it.activity().is_none() && !it.is_voter(to))?.group;
+    let group = shard.group;
     hosts.world.log(format_args!("shard {group} is to move from {from} to {to}"));
     match shards.move_member(group, from, to, TIME_MAX).await {
         Ok(()) => Some("moves"),
-        Err(error) => matches!(error, ShardError::Aborted(_)).then_some("aborted moves"),
+        Err(ShardError::Aborted(_)) => Some("aborted moves"),
+        Err(ShardError::Invalid(_)) => Some("refused moves"),
+        Err(_) => None,
     }
 }
 
@@ -161,6 +162,7 @@ pub(super) async fn maintain(hosts: Arc<Hosts>, node: NodeId) {
                     continue;
                 };
                 if members.incarnation(member).is_some_and(|pinned| pinned != incarnation) {
+                    hosts.ledger.count(ADMISSIONS);
                     drop(
                         timeout(TIME_MAX, handle.replace_member(member, incarnation, TIME_MAX))
                             .await,

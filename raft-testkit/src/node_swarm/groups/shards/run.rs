@@ -31,6 +31,7 @@ const RUN_MAX: Duration = Duration::from_secs(600);
 ///
 /// - Each key has one owner, and a linearizable history.
 /// - Members agree on their shard, and only faults stop them.
+/// - Moves keep the number of voters, at every step.
 /// - After the faults all operations end, and each host has exactly the shards that name it, with all their writes.
 #[derive(Clone, Debug)]
 pub struct ShardSwarm {

@@ -1,0 +1,189 @@
+//! Replaces a member by a member on another host, for the move of a shard and for a decommission.
+//!
+//! The successor joins as a learner and catches up. One change then gives it the vote and the priority of the old member,
+//! and removes the old member. Between two changes, a group would have a larger quorum and tolerate no more failures.
+//!
+//! Each step follows from the membership, and its caller names the version of that membership. So nothing is stored, and
+//! any member continues after a crash.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_core::{
+    GroupId, Incarnation, LogIndex, MemberInfo, Membership, MembershipChange, NodeId, Priority,
+    ProgressStatus, Status,
+};
+use tokio::time::Instant;
+
+use crate::parts::Parts;
+use crate::slots::Position;
+use crate::watch::first_voter;
+
+/// What one host remembers between the steps of a replacement.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replacement {
+    round: Option<Round>,
+    /// There is one attempt: a transfer that fails holds up writes, and a priority can bring the leadership back.
+    has_transferred: bool,
+}
+
+/// The member that takes the place of the old member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Successor {
+    pub(crate) node: NodeId,
+    pub(crate) votes: bool,
+    /// `None` if the leader pins the first incarnation that responds.
+    pub(crate) incarnation: Option<Incarnation>,
+}
+
+/// What the caller does next.
+#[derive(Debug)]
+pub(crate) enum Next {
+    /// Ask this successor for its position, and come back within an election timeout.
+    Probe(NodeId),
+    Transfer(NodeId),
+    Change(MembershipChange),
+}
+
+/// A successor has caught up when its log gets through a round within an election timeout (thesis §4.2.1).
+///
+/// Its state machine only has to reach the end of the first round. Under overload no state machine keeps up with the log,
+/// and the successor's never gains on the others.
+#[derive(Clone, Copy, Debug)]
+struct Round {
+    node: NodeId,
+    end: Position,
+    began: Instant,
+}
+
+impl Replacement {
+    /// The next step for a membership that is not joint. Without a successor the member is only removed.
+    pub(crate) fn next(
+        &mut self,
+        parts: &Parts,
+        (group, raft): (GroupId, &Status),
+        from: NodeId,
+        to: Option<Successor>,
+    ) -> Next {
+        if let Some(to) = to {
+            if let Some(change) = admission(&raft.membership, from, to) {
+                return Next::Change(change);
+            }
+            let reached = position_of(parts, group, raft, to.node);
+            let committed = raft.commit_index_seen.max(raft.membership_version);
+            let time_max = parts.settings.election_timeout_min;
+            if !self.has_caught_up(to.node, reached, committed, time_max) {
+                return Next::Probe(to.node);
+            }
+        }
+        if raft.leader == Some(from)
+            && !self.has_transferred
+            && let Some(leader) = next_leader(parts, group, raft)
+        {
+            self.has_transferred = true;
+            return Next::Transfer(leader);
+        }
+        Next::Change(match to {
+            Some(to) => exchange(&raft.membership, from, to),
+            None => MembershipChange::Remove { node: from },
+        })
+    }
+
+    fn has_caught_up(
+        &mut self,
+        node: NodeId,
+        reached: Position,
+        committed: LogIndex,
+        time_max: Duration,
+    ) -> bool {
+        let round = self.round.filter(|it| it.node == node);
+        if let Some(Round { end, .. }) = round.filter(|it| it.began.elapsed() <= time_max) {
+            return reached.stored >= end.stored && reached.applied >= end.applied;
+        }
+        // The answer is older than the new round, and its host may have failed since.
+        let applied = round.map_or(committed, |it| it.end.applied);
+        let end = Position { stored: committed, applied };
+        self.round = Some(Round { node, end, began: Instant::now() });
+        false
+    }
+}
+
+/// The change that lets the successor receive the log, unless it does.
+fn admission(membership: &Membership, from: NodeId, to: Successor) -> Option<MembershipChange> {
+    let Successor { node, incarnation, .. } = to;
+    if membership.contains(node) {
+        let other = incarnation.filter(|&it| membership.incarnation(node) != Some(it));
+        return other.map(|incarnation| MembershipChange::Replace { node, incarnation });
+    }
+    let info =
+        MemberInfo { incarnation, priority: membership.priority(from), ..MemberInfo::default() };
+    let info = if membership.is_witness(from) { info.into_witness() } else { info };
+    Some(MembershipChange::AddLearner { node, info })
+}
+
+/// The successor may vote already: a leader of release 0.1.3 promotes it before it removes the old member.
+fn exchange(membership: &Membership, from: NodeId, to: Successor) -> MembershipChange {
+    let (mut voters, mut learners) = (membership.voters.clone(), membership.learners.clone());
+    voters.remove(&from);
+    learners.remove(&from);
+    if to.votes {
+        voters.extend(learners.take(&to.node));
+    }
+    // A learner that an operator has prepared keeps its priority, unless the old member was given one.
+    let (priority, mut nodes) = (membership.priority(from), BTreeMap::new());
+    if priority != Priority::DEFAULT {
+        let info = membership.nodes.get(&to.node).cloned().unwrap_or_default();
+        nodes.insert(to.node, MemberInfo { priority, ..info });
+    }
+    MembershipChange::Set { voters, learners, nodes }
+}
+
+/// What the successor has answered since the last call, and what this member knows of its log.
+fn position_of(parts: &Parts, group: GroupId, raft: &Status, node: NodeId) -> Position {
+    if node == raft.node {
+        return Position { stored: raft.persisted_index, applied: raft.applied_index };
+    }
+    let Position { stored, applied } = parts.watcher.slots.take_answer(group, node);
+    // For a quorum only what reaches the leader counts. A host of release 0.1.3 states only what it has applied.
+    let matched = raft.progress.get(&node).map(|it| it.match_index);
+    Position { stored: matched.unwrap_or_else(|| stored.max(applied)), applied }
+}
+
+/// The preferred one of the other voters that can take over at once. Only a leader knows whether they keep up.
+fn next_leader(parts: &Parts, group: GroupId, raft: &Status) -> Option<NodeId> {
+    let keeps_up = |it: &ProgressStatus| it.is_caught_up || it.match_index == raft.last_log.index;
+    first_voter(group, &raft.membership, |voter| {
+        raft.leader != Some(voter)
+            && parts.accepts_load(voter)
+            && raft.progress.get(&voter).is_none_or(keeps_up)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(1);
+
+    /// Whether a successor has caught up that answers so after each round has begun. 100 entries are committed in a round.
+    async fn rounds<const N: usize>(answers: [(u64, u64); N]) -> [bool; N] {
+        let (mut replacement, mut verdicts) = (Replacement::default(), [false; N]);
+        for ((round, verdict), (stored, applied)) in (1..).zip(&mut verdicts).zip(answers) {
+            let reached = Position { stored: LogIndex(stored), applied: LogIndex(applied) };
+            let mut look =
+                || replacement.has_caught_up(NodeId(4), reached, LogIndex(100 * round), TIMEOUT);
+            assert!(!look(), "an answer from before the round counts");
+            *verdict = look();
+            advance(2 * TIMEOUT).await;
+        }
+        verdicts
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn log_has_to_keep_up_and_the_state_machine_has_to_reach_the_first_round() {
+        assert_eq!(rounds([(100, 0), (200, 50), (300, 100)]).await, [false, false, true]);
+        assert_eq!(rounds([(50, 50), (150, 150), (300, 150)]).await, [false, false, true]);
+    }
+}
