@@ -254,6 +254,24 @@ async fn decommission_of_a_leader_waits_for_no_election_timeout_and_passes_its_p
 }
 
 #[tokio::test]
+async fn member_that_sleeps_while_its_peers_leave_is_collected() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |it| it.collect_removed(true)).await;
+    create(&hosts, 0..1).await;
+    lead(&hosts[0], 0).await;
+    let spare = spare_host(&hub, &hosts).await;
+    until_asleep(&hosts).await;
+    [1, 2, 4].into_iter().for_each(|node| hub.cut(NodeId(3), NodeId(node)));
+    member(&hosts[0], 0).add_member(PeerAddress::new(NodeId(4), ""), PATIENCE).await.unwrap();
+    for node in [3, 2, 1] {
+        member(&spare, 0).remove_member(NodeId(node), PATIENCE).await.unwrap();
+    }
+    hub.heal(NodeId(3), NodeId(4));
+    until("it is collected", || hosts[2].is_destroyed(GroupId(0))).await;
+    spare.shutdown().await;
+}
+
+#[tokio::test]
 async fn only_removed_members_are_collected_and_only_on_request() {
     let hub = Hub::new();
     let builders = [builder(&hub, 1), builder(&hub, 2).collect_removed(true), builder(&hub, 3)];

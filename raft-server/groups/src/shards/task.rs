@@ -77,7 +77,11 @@ fn sweep(local: &Local, from: GroupId) -> GroupId {
         // A learner keeps its last leader. It accepts outsiders after a long time without contact.
         let is_lost =
             local.parts.watcher.slots.get(group).is_some_and(|it| it.state().accepts_outsiders);
-        if is_changing || is_lost || handle.is_none_or(|it| it.leadership().leader.is_none()) {
+        // A follower sleeps on while other voters still reach its leader.
+        let is_led = handle.and_then(|it| it.leadership().leader).is_some_and(|leader| {
+            leader == local.node() || local.parts.watcher.with(|it| it.is_connected(leader))
+        });
+        if is_changing || is_lost || !is_led {
             send_notes(local, group, false);
             local.table().wake(group);
         }

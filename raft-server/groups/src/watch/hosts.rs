@@ -10,7 +10,7 @@ use super::notes::Beacon;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Hosts {
     pub(super) own: NodeId,
-    silent_ticks_max: u32,
+    pub(super) silent_ticks_max: u32,
     /// While its disk makes no progress, a host is connected to nobody.
     pub(super) is_stalled: bool,
     /// `None` for a peer that is not heard.
@@ -90,6 +90,14 @@ impl Hosts {
                 voter == self.own
                     || self.is_connected(voter) && self.heard(voter).is_some_and(lacks_leader)
             })
+    }
+
+    /// Whether it reaches other hosts, but neither this leader nor a quorum. The group may have moved to those hosts, and
+    /// only a member that is awake asks them whether it was removed.
+    pub(super) fn is_cut_off(&self, leader: NodeId, membership: &Membership) -> bool {
+        !self.is_connected(leader)
+            && !self.reaches_quorum(membership)
+            && self.peers().any(|peer| self.is_connected(peer))
     }
 
     fn heard(&self, peer: NodeId) -> Option<&Heard> {

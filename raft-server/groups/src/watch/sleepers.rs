@@ -20,6 +20,8 @@ const LISTS_MAX: usize = 2;
 const LEADERS_WOKEN_MAX: usize = 256;
 /// The groups that one list wakes. The next list of its bucket has the others.
 const LISTED_WOKEN_MAX: usize = 64;
+/// A follower that is cut off sleeps on for so many of the times after which a peer is lost: most outages are short.
+const OUTAGE_TIMEOUTS: u32 = 2;
 
 /// The view of one host.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -35,6 +37,8 @@ pub struct Watch {
     differences: BTreeMap<(NodeId, u8), u8>,
     /// Whether sleeping leaders may lack a quorum.
     checks_leaders: bool,
+    /// The ticks until it looks for followers that are cut off.
+    checks_followers_in: Option<u32>,
     is_busy: bool,
     actions: Vec<Action>,
 }
@@ -84,6 +88,7 @@ impl Watch {
             followed: Digests::default(),
             differences: BTreeMap::new(),
             checks_leaders: false,
+            checks_followers_in: None,
             is_busy: false,
             actions: Vec::new(),
         }
@@ -186,7 +191,9 @@ impl Watch {
         let (Sleeper { leader, membership, .. }, own) =
             (self.sleepers.get(&group)?, self.hosts.own);
         let is_available = |voter| voter == own || self.is_connected(voter);
-        (*leader != own && self.hosts.has_lost(*leader, membership))
+        let is_lost =
+            self.hosts.has_lost(*leader, membership) || self.hosts.is_cut_off(*leader, membership);
+        (*leader != own && is_lost)
             .then(|| first_voter(group, membership, is_available) == Some(own))
     }
 
@@ -233,6 +240,13 @@ impl Watch {
             let cut_off = self.sleepers.iter().filter(is_cut_off).take(LEADERS_WOKEN_MAX);
             self.actions.extend(cut_off.map(|(&group, _)| Action::Wake(group)));
             self.checks_leaders = self.actions.len() > before;
+        }
+        // A host that is connected to nobody has nobody to ask.
+        if let Some(ticks) = self.checks_followers_in.filter(|_| !self.connected.is_empty()) {
+            self.checks_followers_in = ticks.checked_sub(1);
+            if ticks == 0 {
+                self.elect_where(Hosts::is_cut_off);
+            }
         }
     }
 
@@ -287,17 +301,22 @@ impl Watch {
         }
         // Only a follower of a host that is lost can need an election.
         if self.followed.peers().any(|peer| !self.hosts.is_connected(peer)) {
-            let is_unled = |(_, it): &(&GroupId, &Sleeper)| {
-                it.leader != self.hosts.own && self.hosts.has_lost(it.leader, &it.membership)
-            };
-            let unled = self.sleepers.iter().filter(is_unled);
-            self.actions.extend(unled.map(|(&group, _)| Action::Elect(group)));
+            self.elect_where(Hosts::has_lost);
         }
         if has_lost {
             self.checks_leaders = true;
+            let ticks = self.hosts.silent_ticks_max.saturating_mul(OUTAGE_TIMEOUTS);
+            self.checks_followers_in.get_or_insert(ticks);
             self.send_beacons();
         }
         has_lost
+    }
+
+    fn elect_where(&mut self, is_unled: fn(&Hosts, NodeId, &Membership) -> bool) {
+        let unled = self.sleepers.iter().filter(|(_, it)| {
+            it.leader != self.hosts.own && is_unled(&self.hosts, it.leader, &it.membership)
+        });
+        self.actions.extend(unled.map(|(&group, _)| Action::Elect(group)));
     }
 
     fn send_beacons(&mut self) {

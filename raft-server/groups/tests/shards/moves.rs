@@ -5,13 +5,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{Body, Membership, MembershipChange, NodeId, Payload, Priority};
-use raft_server_groups::shards::{KeyRange, ShardError};
+use raft_server_groups::GroupHost;
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
 use raft_server_node::typed::encode;
+use raft_transport_mem::Hub;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::interval;
+use tokio::time::{Instant, interval};
 
-use super::world::{LEFT, World};
-use crate::cluster::{PATIENCE, until, voters};
+use super::world::{LEFT, Words, World};
+use crate::cluster::{PATIENCE, builder, until, voters};
 use crate::machine::{CLIENTS, SLOW};
 
 /// Each membership that is sent, with its sender.
@@ -56,6 +58,14 @@ async fn held_move(world: &World) -> JoinHandle<Result<(), ShardError>> {
     until("it has a learner", || world.member(1, LEFT).committed_membership().contains(NodeId(4)))
         .await;
     moved
+}
+
+/// A sleeping member looks for its leader in each cycle, which a last timer or a message of a new member causes.
+async fn until_quiet(hosts: &[GroupHost]) {
+    let began = Instant::now();
+    let sleeps = |host: &GroupHost| host.status().asleep == host.status().groups;
+    let is_late = || began.elapsed() > Duration::from_secs(5);
+    until("all sleep", || is_late() && hosts.iter().all(sleeps)).await;
 }
 
 fn assert_members(world: &World, voters: &[u64], learners: &[u64]) {
@@ -166,4 +176,29 @@ async fn shard_moves_while_each_command_waits_for_longer_than_an_election_timeou
     }
     shift(&world, 3, 4).await.unwrap();
     assert_members(&world, &[1, 2, 4], &[]);
+}
+
+/// Host 2 still reaches the leader, so the member on host 3 holds no election. These hosts do not measure their disks, which
+/// would give a sleeping member cycles in which it looks for its leader.
+#[tokio::test]
+async fn sleeping_member_that_cannot_reach_its_leader_learns_of_its_removal() {
+    let (hub, mut hosts, mut shards) = (Hub::new(), Vec::new(), Vec::new());
+    for node in 1..=4 {
+        let host = builder(&hub, node).spread_leaders(false).start().await.unwrap();
+        shards.push(Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap());
+        hosts.push(host);
+    }
+    for founder in &shards[..3] {
+        founder.create(LEFT, KeyRange::default(), voters(1..=3)).await.unwrap();
+    }
+    let first = hosts[0].group(LEFT).unwrap();
+    first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    until_quiet(&hosts[..3]).await;
+    hub.isolate(NodeId(3));
+    shards[0].move_member(LEFT, NodeId(3), NodeId(4), PATIENCE).await.unwrap();
+    first.remove_member(NodeId(2), PATIENCE).await.unwrap();
+    until("no former peer is left to tell it", || hosts[1].is_destroyed(LEFT)).await;
+    until_quiet(&hosts[3..]).await;
+    [2, 4].into_iter().for_each(|node| hub.heal(NodeId(3), NodeId(node)));
+    until("it is removed", || hosts[2].is_destroyed(LEFT)).await;
 }
