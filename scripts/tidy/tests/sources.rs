@@ -40,6 +40,7 @@ const WAITS: &[(&str, &str)] = &[
     ("raft-server/groups/tests/shards/lost_disks.rs", "its time is virtual"),
     ("raft-server/groups/tests/shards/proofs.rs", "its time is virtual"),
     ("raft-server/groups/tests/shards/site.rs", "its time is virtual"),
+    ("raft-server/groups/tests/machine.rs", "a slow state machine is what the tests need"),
     ("raft-server/node/tests/histories.rs", "its time is virtual"),
     ("raft-server/node/tests/managed.rs", "its time is virtual"),
     ("raft-server/node/tests/may_stop.rs", "its time is virtual"),

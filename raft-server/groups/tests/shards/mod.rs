@@ -2,6 +2,7 @@
 
 mod deletion_log;
 mod lost_disks;
+mod moves;
 mod proofs;
 mod site;
 mod world;
