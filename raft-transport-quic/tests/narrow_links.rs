@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{GroupId, Identity, Incarnation, Limits, Membership, NodeId, Term};
 use raft_server_groups::{GroupHost, HostLimits, Start};
-use raft_server_node::{Node, NodeHandle, ProposeError};
+use raft_server_node::{NewCluster, Node, NodeHandle, ProposeError};
 use raft_storage::{MemLogStore, MemSnapshotStores};
 use raft_testkit::Counter;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Machine, Shared};
@@ -143,7 +143,7 @@ impl Sites {
         nodes
     }
 
-    async fn host(&self, node: u8) -> GroupHost {
+    async fn host(&self, node: u8, sleep_after: Option<Duration>) -> GroupHost {
         let (machine, transport) = (machine().await, self.transport(node));
         let mut limits = HostLimits::default();
         limits.response_time_max = Some(LONG);
@@ -155,6 +155,10 @@ impl Sites {
             .store(MemLogStore::new())
             .snapshots(MemSnapshotStores::new())
             .connect(move |inbox| Ok(transport(inbox)?));
+        let builder = match sleep_after {
+            Some(time) => builder.sleep_after(time),
+            None => builder,
+        };
         builder.start().await.unwrap()
     }
 }
@@ -283,7 +287,7 @@ async fn hosts_of_groups_keep_their_leaders() {
     for queue in QUEUES {
         let (sites, mut hosts, mut members) = (Sites::new(), Vec::new(), Vec::new());
         for node in NODES {
-            hosts.push(sites.host(node).await);
+            hosts.push(sites.host(node, None).await);
         }
         for group in (0..30).map(GroupId) {
             for host in &hosts {
@@ -309,4 +313,39 @@ async fn hosts_of_groups_keep_their_leaders() {
         assert_eq!(terms(&members), before, "queue of {queue} B");
         expect_half(began, 3 * largest(), MBIT, &format!("queue of {queue} B"));
     }
+}
+
+/// After a sleep, the heartbeats for a witness are held until it has answered an introduction.
+#[tokio::test(start_paused = true)]
+async fn leader_that_wakes_reaches_its_witness_while_another_group_fills_the_link() {
+    let (sites, mut hosts) = (Sites::new(), Vec::new());
+    for node in NODES {
+        hosts.push(sites.host(node, Some(millis(1_000))).await);
+    }
+    let (busy, quiet) = (GroupId(0), GroupId(1));
+    for (host, node) in hosts.iter().zip(NODES) {
+        host.create(busy, Start::empty(voters()), Counter::default()).await.unwrap();
+        let start = Start::create(NewCluster::empty(voters().with_witness(NodeId(3))));
+        if node == 3 {
+            host.create_witness(quiet, start).await.unwrap();
+        } else {
+            host.create(quiet, start, Counter::default()).await.unwrap();
+        }
+    }
+    sleep(millis(10_000)).await;
+    let leaders = [busy, quiet].map(|group| hosts[0].group(group).unwrap());
+    for leader in &leaders {
+        let_lead(leader, 1).await;
+    }
+    sleep(millis(5_000)).await;
+    sites.narrow(&[1], MBIT, QUEUES[1]);
+    let before = terms(&leaders);
+    let small = async {
+        sleep(millis(500)).await;
+        sites.cut(1, 2);
+        sites.cut(2, 3);
+        write([(&leaders[1], 1)]).await;
+    };
+    tokio::join!(write([(&leaders[0], largest())]), small);
+    assert_eq!(terms(&leaders), before);
 }

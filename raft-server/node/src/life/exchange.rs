@@ -156,6 +156,7 @@ impl Life {
         }
     }
 
+    /// It is urgent, because heartbeats and votes may be held until it is answered.
     pub(super) fn introduce(
         &self,
         to: (NodeId, Option<Incarnation>),
@@ -171,7 +172,7 @@ impl Life {
             wants_answer: asks || !peer.is_some_and(Peer::is_current),
             ..self.own.introduction(to.0, position(around.core, self.own.description.is_bound))
         };
-        around.transport.send(introduction::message(
+        around.transport.send_urgent(introduction::message(
             around.shared.identity,
             to,
             introduction.body(occasion),
@@ -194,7 +195,7 @@ impl Life {
         let asks = passage != Passage::Open && peer.asks(around.now, pause(peer, passage, around));
         let needs_probe = !peer.is_current() && !is_earlier && message.term() > Term(0);
         if needs_probe && peer.probes(around.now, around.core.config().heartbeat_interval) {
-            around.transport.send(introduction::message(
+            around.transport.send_urgent(introduction::message(
                 around.shared.identity,
                 from,
                 introduction::probe(),
