@@ -2,18 +2,18 @@
 # Measures three members with the default settings, each of which sends to its peers over a narrow link. It prints
 # how long the data took, which part of the link it used, and the elections meanwhile. It fails after an election.
 #
-# usage: narrow_link.sh SERVER entry|entries|snapshot udp|tcp MBIT QUEUE_KB
+# usage: narrow_link.sh SERVER entry|entries|snapshot udp|tcp MBIT QUEUE_KB [MTU]
 set -euo pipefail
 
-if [ $# -ne 5 ]; then
-    echo "usage: $0 SERVER entry|entries|snapshot udp|tcp MBIT QUEUE_KB" >&2
+if [ $# -lt 5 ] || [ $# -gt 6 ]; then
+    echo "usage: $0 SERVER entry|entries|snapshot udp|tcp MBIT QUEUE_KB [MTU]" >&2
     exit 2
 fi
 if [ $$ -ne 1 ]; then
     # All servers end with this script, which is the first process of the namespace.
     exec unshare --map-root-user --net --pid --fork --kill-child bash "$0" "$@"
 fi
-server=$(readlink -f "$1") case=$2 protocol=$3 mbit=$4 queue_kb=$5
+server=$(readlink -f "$1") case=$2 protocol=$3 mbit=$4 queue_kb=$5 mtu=${6:-1500}
 work=$(mktemp -d)
 pids=()
 trap 'kill -KILL "${pids[@]}" 2>/dev/null || true; wait 2>/dev/null; rm -rf "$work"' EXIT
@@ -52,11 +52,12 @@ lead() {
 
 narrow_links() {
     tc qdisc add dev lo root handle 1: htb
-    local node port
+    # No datagram of QUIC is larger than a jumbo frame.
+    local node port burst=$((mtu < 9000 ? mtu + 100 : 9100))
     for node in 1 2 3; do
         tc class add dev lo parent 1: classid "1:$node" htb rate 10gbit quantum 1500
         # With a burst of one packet, it queues or drops each datagram of a batch by itself, as a router does.
-        tc qdisc add dev lo parent "1:$node" tbf rate "${mbit}mbit" burst 1600 limit "${queue_kb}kb"
+        tc qdisc add dev lo parent "1:$node" tbf rate "${mbit}mbit" burst "$burst" limit "${queue_kb}kb"
         for port in sport dport; do
             tc filter add dev lo parent 1: protocol ip u32 match ip src "127.0.0.1$node/32" \
                 match ip "$port" 7000 0xffff flowid "1:$node"
@@ -64,7 +65,7 @@ narrow_links() {
     done
 }
 
-ip link set lo up mtu 1500 gso_max_segs 1
+ip link set lo up mtu "$mtu" gso_max_segs 1
 if [ "$protocol" = tcp ]; then
     nft 'table inet over_tcp { chain input { type filter hook input priority 0; udp length >= 1208 drop; }; }'
 fi

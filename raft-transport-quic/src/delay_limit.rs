@@ -13,6 +13,9 @@ pub(crate) const QUEUE_TIME_MAX: Duration = Duration::from_millis(50);
 const PACKETS_MIN: u64 = 4;
 /// Packets count as at least so large, which leaves room beside a probe of the MTU.
 const PACKET_BYTES_MIN: u64 = 1500;
+/// The largest datagram between peers. The least limit grows with it, and the narrowest link has to carry that of two
+/// followers well within the default election timeout.
+pub(crate) const PACKET_BYTES_MAX: u16 = 3000;
 /// The narrowest link that is expected: 1 Mbit/s. What it holds in a round trip needs no measurement.
 const NARROWEST_BYTES_PER_MILLISECOND: u64 = 125;
 /// If so many reductions have not shortened the round trip, the cause is not this connection.
@@ -142,4 +145,16 @@ fn bytes_min(mtu: u16) -> u64 {
 fn scaled(bytes: u64, part: Duration, whole: Duration) -> u64 {
     let scaled = (u128::from(bytes) * part.as_nanos()).checked_div(whole.as_nanos());
     scaled.and_then(|it| it.try_into().ok()).unwrap_or(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn least_limits_of_two_followers_pass_the_narrowest_link_within_an_election_timeout() {
+        let millis = 2 * bytes_min(PACKET_BYTES_MAX) / NARROWEST_BYTES_PER_MILLISECOND;
+        // A third of the timeout remains for the time between heartbeats, and for losses.
+        assert!(millis <= 200, "{millis} ms");
+    }
 }

@@ -11,6 +11,7 @@ use quinn::{AckFrequencyConfig, IdleTimeout, ServerConfig, TransportConfig, VarI
 use crate::config::QuicConfig;
 use crate::congestion::{ACK_EVERY_PACKETS, ShortQueues};
 use crate::datagram_size::mtu_discovery;
+use crate::delay_limit::PACKET_BYTES_MAX;
 use crate::error::TransportError;
 use crate::tls::{self, Protocol};
 
@@ -20,6 +21,8 @@ pub(crate) fn transport_config(
 ) -> Result<Arc<TransportConfig>, TransportError> {
     let idle = IdleTimeout::try_from(config.idle_timeout)
         .map_err(|_| TransportError::Setting("idle_timeout is too long".to_owned()))?;
+    let mut discovery = mtu_discovery();
+    discovery.upper_bound(PACKET_BYTES_MAX);
     let mut transport = TransportConfig::default();
     transport
         .max_idle_timeout(Some(idle))
@@ -37,7 +40,7 @@ pub(crate) fn transport_config(
         .send_fairness(true)
         .initial_rtt(INITIAL_RTT)
         .congestion_controller_factory(Arc::new(ShortQueues))
-        .mtu_discovery_config(Some(mtu_discovery()))
+        .mtu_discovery_config(Some(discovery))
         // Responses carry acknowledgements, so fewer packets of acknowledgements alone are needed.
         .ack_frequency_config(Some(ack_frequency()));
     Ok(Arc::new(transport))
