@@ -41,19 +41,21 @@ pub(crate) struct Successor {
 pub(crate) enum Next {
     /// Ask this successor for its position, and come back within an election timeout.
     Probe(NodeId),
-    Transfer(NodeId),
+    /// `None` lets the leader choose.
+    Transfer(Option<NodeId>),
     Change(MembershipChange),
 }
 
 /// A successor has caught up when its log gets through a round within an election timeout (thesis §4.2.1).
 ///
-/// Its state machine only has to reach the end of the first round. Under overload no state machine keeps up with the log,
+/// Its state machine only has to reach the end of the first round that its log gets through. Under overload no state machine keeps up with the log,
 /// and the successor's never gains on the others.
 #[derive(Clone, Copy, Debug)]
 struct Round {
     node: NodeId,
     end: Position,
     began: Instant,
+    is_stored: bool,
 }
 
 impl Replacement {
@@ -81,7 +83,7 @@ impl Replacement {
             && let Some(leader) = next_leader(parts, group, raft)
         {
             self.has_transferred = true;
-            return Next::Transfer(leader);
+            return Next::Transfer(Some(leader).filter(|_| raft.node == from));
         }
         Next::Change(match to {
             Some(to) => exchange(&raft.membership, from, to),
@@ -96,14 +98,16 @@ impl Replacement {
         committed: LogIndex,
         time_max: Duration,
     ) -> bool {
-        let round = self.round.filter(|it| it.node == node);
-        if let Some(Round { end, .. }) = round.filter(|it| it.began.elapsed() <= time_max) {
-            return reached.stored >= end.stored && reached.applied >= end.applied;
+        self.round.take_if(|it| it.node != node);
+        if let Some(round) = self.round.as_mut().filter(|it| it.began.elapsed() <= time_max) {
+            let is_stored = reached.stored >= round.end.stored;
+            round.is_stored |= is_stored;
+            return is_stored && reached.applied >= round.end.applied;
         }
         // The answer is older than the new round, and its host may have failed since.
-        let applied = round.map_or(committed, |it| it.end.applied);
+        let applied = self.round.filter(|it| it.is_stored).map_or(committed, |it| it.end.applied);
         let end = Position { stored: committed, applied };
-        self.round = Some(Round { node, end, began: Instant::now() });
+        self.round = Some(Round { node, end, began: Instant::now(), is_stored: false });
         false
     }
 }
@@ -184,6 +188,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn log_has_to_keep_up_and_the_state_machine_has_to_reach_the_first_round() {
         assert_eq!(rounds([(100, 0), (200, 50), (300, 100)]).await, [false, false, true]);
-        assert_eq!(rounds([(50, 50), (150, 150), (300, 150)]).await, [false, false, true]);
+        // As after a snapshot that has taken long.
+        let answers = [(0, 0), (100, 100), (300, 150), (400, 300)];
+        assert_eq!(rounds(answers).await, [false, false, false, true]);
     }
 }

@@ -223,7 +223,7 @@ impl GroupHost {
             }
             Next::Transfer(to) => {
                 let time_max = parts.settings.election_timeout_min;
-                let transfer = member.transfer_leadership_within(Some(to), time_max);
+                let transfer = member.transfer_leadership_within(to, time_max);
                 transfer.await.map(drop).map_err(waiting)
             }
             Next::Change(change) => {

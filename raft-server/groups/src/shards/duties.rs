@@ -169,7 +169,7 @@ async fn advance_move(local: &Local, handle: &NodeHandle) -> Option<()> {
     }
     match next {
         Next::Probe(host) => local.send(host, &ShardNote::Ask(group, None)),
-        Next::Transfer(to) => drop(handle.transfer_leadership(Some(to)).await),
+        Next::Transfer(to) => drop(handle.transfer_leadership(to).await),
         Next::Change(it) => drop(handle.change_membership(it, Some(raft.if_version())).await),
     }
     Some(())

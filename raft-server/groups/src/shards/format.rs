@@ -247,7 +247,7 @@ mod tests {
         let record = Record { lineage: Lineage::of(&keys, [], Some(merged)), ..released.clone() };
         let [before, now] = [&released, &record].map(|it| it.stored(LogIndex(1)).record);
         assert_eq!(before, encode(&released));
-        assert_eq!(now, [&before, MAGIC, &[1, 1, 2, 3, 1, b'm', 0]].concat());
+        assert_eq!(now, [&before, MAGIC, &[1, 1, 2, 3, 1, b'm', 0, 0]].concat());
         assert_eq!([&before, &now].map(|it| Record::decode(it).unwrap()), [released, record]);
 
         let note = ShardNote::Tell(Box::new(Fact { partner: Some(3), ..Fact::of(&shard) }));

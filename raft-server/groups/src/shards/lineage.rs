@@ -1,6 +1,6 @@
-//! What a member knows of the shards whose keys it has taken. Pure.
+//! What a member knows of its shard's past beyond the description, such as the shards whose keys it has taken. Pure.
 //!
-//! Each item states a committed entry, so it is true wherever it is copied. No step depends on it. The members of a shard
+//! Each item states a committed entry, so it is true wherever it is copied. The outcome of no step depends on it. The members of a shard
 //! may therefore know more or less, and release 0.1.3, which ignores it, can run beside them.
 
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::keys::KeyRange;
+use super::moves::Begun;
 
 /// Beyond this the proofs of the earliest merges are dropped. A member that has missed one of them stays, and is reported.
 const BYTES_MAX: usize = 32 << 10;
@@ -20,6 +21,8 @@ pub(super) struct Lineage {
     merged: Arc<[MergedShard]>,
     /// The history that the last merge of this target has named as its source.
     pub(super) source: Option<u64>,
+    /// How the last operation has begun, if it is a move.
+    pub(super) begun: Option<Begun>,
 }
 
 /// The proof that the merge of a source is committed.
@@ -52,7 +55,7 @@ impl Lineage {
             bytes += PROOF_BYTES + it.start.len();
             bytes <= BYTES_MAX
         });
-        Self { merged: fitting.collect(), source: None }
+        Self { merged: fitting.collect(), ..Self::default() }
     }
 }
 

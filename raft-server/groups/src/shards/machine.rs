@@ -21,6 +21,7 @@ use super::gate::Gate;
 use super::keys::KeyRange;
 use super::lineage::{Lineage, MergedShard};
 use super::local::Local;
+use super::moves::Begun;
 use super::shard::Shard;
 use super::steps::{Operation, Step, after_membership, after_step};
 use crate::unpoisoned::lock;
@@ -106,8 +107,11 @@ impl Machine {
         if let Step::Begin(_, Operation::Split { at, child }) = step {
             return self.split(id, next, at, *child);
         }
-        if let Step::Begin(_, Operation::Merge { source }) = step {
-            next.lineage.source = source.history;
+        if let Step::Begin(_, operation) = step {
+            next.lineage.begun = Begun::of(&next.shard);
+            if let Operation::Merge { source } = operation {
+                next.lineage.source = source.history;
+            }
         }
         if next.shard.keys == self.record.shard.keys {
             self.store(id.index, next, Transition::None, None)?;
@@ -273,7 +277,7 @@ impl StateMachine for Machine {
         let known = [&of_sender, &self.record.lineage].into_iter();
         let mut lineage =
             Lineage::of(&shard.keys, known.chain(merged.iter().map(|it| &it.lineage)), None);
-        lineage.source = of_sender.source;
+        (lineage.source, lineage.begun) = (of_sender.source, of_sender.begun);
         let next = Record { shard, membership, lineage, stage: Stage::Holding, ..self.record };
         self.store(
             applied.index,

@@ -1,6 +1,7 @@
 //! What the leader of a shard does next for its move. The [`Replacement`] changes the membership.
 
 use raft_core::{Incarnation, LogIndex, NodeId, Status, Term};
+use serde::{Deserialize, Serialize};
 
 use super::shard::Shard;
 use crate::replacement::{Replacement, Successor};
@@ -14,9 +15,9 @@ pub(super) struct Mover {
     leadership: Option<(Term, LogIndex)>,
 }
 
-/// The membership at the beginning of the move. An operator may change it meanwhile.
-#[derive(Clone, Copy, Debug)]
-struct Begun {
+/// The membership at the beginning of a move. An operator may change it meanwhile, so it is stored beside the record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Begun {
     moves_voter: bool,
     voters: usize,
 }
@@ -28,12 +29,24 @@ pub(super) enum Goal {
     Replace(NodeId, Option<Successor>),
 }
 
+impl Begun {
+    /// `None` unless the last change of this description has begun a move.
+    pub(super) fn of(shard: &Shard) -> Option<Self> {
+        let from = shard.moving().filter(|_| shard.version == shard.since.index)?.from;
+        Some(Self { moves_voter: shard.is_voter(from), voters: voters(shard) })
+    }
+}
+
 impl Mover {
     /// What it remembers once it has applied this description. `None` unless the shard moves a member.
-    pub(super) fn after(known: Option<Box<Self>>, shard: &Shard) -> Option<Box<Self>> {
-        let from = shard.moving()?.from;
-        let begun = (shard.version == shard.since.index)
-            .then(|| Begun { moves_voter: shard.is_voter(from), voters: voters(shard) });
+    /// Release 0.1.3 has not stored the beginning.
+    pub(super) fn after(
+        known: Option<Box<Self>>,
+        shard: &Shard,
+        stored: Option<Begun>,
+    ) -> Option<Box<Self>> {
+        shard.moving()?;
+        let begun = stored.or_else(|| Begun::of(shard));
         known.or_else(|| Some(Box::new(Self { begun, ..Self::default() })))
     }
 
@@ -87,8 +100,8 @@ mod tests {
         Membership { learners, ..Membership::of_voters(voters.iter().copied().map(NodeId)) }
     }
 
-    /// The goals of a move from host 3 to host 4 once it has these members: at a leader that has applied its beginning, and at a
-    /// leader that has restarted.
+    /// The goals of a move from host 3 to host 4 once it has these members: at a leader that has stored its beginning, and at a
+    /// leader whose record is of release 0.1.3.
     fn goals(first: &Membership, now: &Membership) -> [Goal; 2] {
         let id = |index| LogId::new(Term(1), LogIndex(index));
         let idle =
@@ -96,8 +109,9 @@ mod tests {
         let begin = Step::Begin(idle.version, Operation::Move { from: NodeId(3), to: NodeId(4) });
         let begun = after_step(&idle, &begin, id(6)).unwrap();
         let shard = after_membership(&begun, now, id(7));
-        [&begun, &shard]
-            .map(|seen| Mover::after(None, seen).unwrap().goal(&shard, DESTINATION).unwrap())
+        [Begun::of(&begun), None].map(|stored| {
+            Mover::after(None, &shard, stored).unwrap().goal(&shard, DESTINATION).unwrap()
+        })
     }
 
     const fn replaces(votes: bool) -> Goal {

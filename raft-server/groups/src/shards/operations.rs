@@ -98,7 +98,8 @@ impl Shards {
     }
 
     /// Replaces the member on `from` by a member on `to`, which gets its vote, if it has one, and its priority. The host
-    /// `from` may be down, and deletes its data when it learns of the move. Call it at a member that stays.
+    /// `from` may be down, and deletes its data when it learns of the move. Call it at a member that stays. A shard that
+    /// lacks `from` and has `to` is a success, whatever the role of that member.
     ///
     /// # Errors
     /// When the shard is not here, `from` is no member, `to` is not [listed](crate::GroupHost::set_peers), the move is

@@ -86,7 +86,7 @@ impl Table {
             member.begun_at = Instant::now();
         }
         let mover = member.mover.take().filter(|_| member.record.shard.since == since);
-        member.mover = Mover::after(mover, &record.shard);
+        member.mover = Mover::after(mover, &record.shard, record.lineage.begun);
         member.record = record;
         fact.iter().for_each(|fact| self.learn(fact));
         // A parent whose split has failed may skip it by a snapshot. The host then has to join the child.

@@ -1,6 +1,6 @@
 //! Hosts whose disks are replaced, whatever their clocks say.
 
-use raft_core::{GroupId, NodeId};
+use raft_core::{GroupId, MembershipChange, NodeId};
 use raft_server_groups::Finding;
 use raft_server_groups::shards::KeyRange;
 use tokio::time::sleep;
@@ -95,4 +95,20 @@ async fn engine_that_has_outlived_its_log_is_refused() {
         let refusal = site.try_start(3).await.unwrap_err().to_string();
         assert!(refusal.contains("shard 1 of another log"), "{clock:?}: {refusal}");
     }
+}
+
+/// The old member has lost its vote meanwhile, as when its new disk is admitted.
+#[tokio::test(start_paused = true)]
+async fn successor_of_a_voter_votes_although_all_members_have_restarted() {
+    let mut site = with_shard(4).await;
+    site.stop(&[4]).await;
+    site.at(1).move_member(LEFT, NodeId(3), NodeId(4), LONG).await.unwrap_err();
+    let demotion = MembershipChange::Demote { node: NodeId(3) };
+    site.member(1, LEFT).await.change_membership_within(demotion, None, LONG).await.unwrap();
+    sleep(LONG).await;
+    site.stop(&[1, 2, 3]).await;
+    site.start(&[1, 2, 3, 4]).await;
+    let shard = || site.at(1).find(b"").unwrap();
+    until("the move ends", || shard().activity().is_none()).await;
+    assert!(shard().is_voter(NodeId(4)));
 }
