@@ -67,10 +67,11 @@ impl Control {
 impl Controller for Control {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
         self.cubic.on_sent(now, bytes, last_packet_number);
+        let before = self.in_flight;
         self.in_flight += bytes;
         self.has_spare_packet &= self.in_flight < self.window_bytes();
         self.sent_at = now;
-        self.limit.release_unused(now);
+        self.limit.release_unused(now, before);
     }
 
     fn on_ack(

@@ -18,6 +18,10 @@ const PACKET_BYTES_MIN: u64 = 1500;
 pub(crate) const PACKET_BYTES_MAX: u16 = 3000;
 /// The narrowest link that is expected: 1 Mbit/s. What it holds in a round trip needs no measurement.
 const NARROWEST_BYTES_PER_MILLISECOND: u64 = 125;
+/// The limit outlasts pauses of this length, as between the batches of a burst.
+const UNUSED_TIME_MIN: Duration = Duration::from_millis(150);
+/// A round trip that is so many times the one before it is a leap.
+const LEAP_FACTOR: u32 = 2;
 /// If so many reductions have not shortened the round trip, the cause is not this connection.
 const REDUCTIONS_MAX: u32 = 8;
 
@@ -91,7 +95,7 @@ impl DelayLimit {
     ) {
         let Acknowledged { bytes, sent_at } = acknowledged;
         let round_trip = now.saturating_duration_since(sent_at);
-        self.last_round_trip = round_trip;
+        let previous = replace(&mut self.last_round_trip, round_trip);
         for least in [&mut self.shortest, &mut self.base, &mut self.next_base] {
             *least = round_trip.min(*least);
         }
@@ -100,7 +104,13 @@ impl DelayLimit {
             return;
         }
         if round_trip - self.base > QUEUE_TIME_MAX {
-            self.reduce(now, round_trip);
+            if round_trip > previous * LEAP_FACTOR {
+                // A queue grows from one acknowledgement to the next. A leap is rather a pause of the path or of the peer,
+                // which says nothing about the rate. If the delay lasts, the next reduction is the usual one.
+                (self.bytes, self.reduced_at) = (self.bytes() / 4 * 3, now);
+            } else {
+                self.reduce(now, round_trip);
+            }
         } else if is_reached {
             // Adds at most the permitted queue in a round trip.
             let part = if self.is_starting { round_trip } else { round_trip.min(QUEUE_TIME_MAX) };
@@ -108,16 +118,17 @@ impl DelayLimit {
         }
     }
 
-    /// Gives up what has not been used for two round trips: the link may have become narrower, or may be shared by now.
-    pub(crate) fn release_unused(&mut self, now: Instant) {
-        let period = QUEUE_TIME_MAX.max(self.last_round_trip * 2);
+    /// Gives up what has not been used for a while: the link may have become narrower, or may be shared by now.
+    /// What is `in_flight` is in use, however long its acknowledgement takes.
+    pub(crate) fn release_unused(&mut self, now: Instant, in_flight: u64) {
+        let period = UNUSED_TIME_MIN.max(self.last_round_trip * 2);
         let elapsed = now.saturating_duration_since(self.used_since);
         if elapsed < period || self.shortest == Duration::MAX {
             return;
         }
         self.used_since = now;
         let used_bytes = replace(&mut self.used_bytes, 0);
-        let used_bytes = if elapsed < period * 2 { used_bytes } else { 0 };
+        let used_bytes = if elapsed < period * 2 { used_bytes } else { 0 }.max(in_flight);
         let path_bytes =
             scaled(NARROWEST_BYTES_PER_MILLISECOND, self.shortest, Duration::from_millis(1));
         if 2 * used_bytes < self.bytes() {
@@ -150,6 +161,26 @@ fn scaled(bytes: u64, part: Duration, whole: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The limit after a start on a fast link, and then acknowledgements with these round trips in milliseconds.
+    fn limit_after(round_trips: &[u64]) -> u64 {
+        let mut now = Instant::now();
+        let mut limit = DelayLimit::new(now, 1500);
+        for &millis in [2; 6].iter().chain(round_trips) {
+            let acknowledged = Acknowledged { bytes: limit.bytes(), sent_at: now };
+            now += Duration::from_millis(millis);
+            limit.on_acknowledged(now, acknowledged, 0, millis == 2);
+        }
+        limit.bytes()
+    }
+
+    #[test]
+    fn single_pause_keeps_most_of_the_limit_and_a_queue_does_not() {
+        let fast = limit_after(&[]);
+        assert!(limit_after(&[100]) > fast / 2);
+        assert!(limit_after(&[100, 100]) < fast / 20);
+        assert!(limit_after(&[20, 40, 60]) < fast / 20);
+    }
 
     #[test]
     fn least_limits_of_two_followers_pass_the_narrowest_link_within_an_election_timeout() {

@@ -41,7 +41,8 @@ async fn large_writes_before_a_small_one(
         of_small.put(put("small", "2")).await.unwrap().revision
     };
     let (_, small) = tokio::join!(join_all(cluster.nodes.ids().into_iter().map(pause)), small);
-    assert!(writes.join_all().await.iter().all(Result::is_ok));
+    let failed = Vec::from_iter(writes.join_all().await.into_iter().filter_map(Result::err));
+    assert!(failed.is_empty(), "{failed:?}");
     small.get() - before.get() - 1
 }
 
