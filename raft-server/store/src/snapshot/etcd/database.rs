@@ -9,9 +9,11 @@ use ring::digest::{Context, SHA256};
 
 use super::bolt::BoltFile;
 use super::error::EtcdSnapshotError as Error;
-use super::membership::VOTERS_IN_DATABASE;
 use super::schema;
 use crate::etcd_types::etcd::AlarmMember;
+
+/// The first version whose Raft takes its voters from the bucket `members`.
+pub(super) const VOTERS_IN_DATABASE: (u64, u64) = (3, 7);
 
 /// A member, as etcd stores it in its database and in its log.
 #[derive(Clone, PartialEq, Eq, Debug, serde::Deserialize)]

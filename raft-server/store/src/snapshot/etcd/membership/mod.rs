@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
 
-use super::database::{EtcdDatabase, EtcdMember};
+use super::database::{EtcdDatabase, EtcdMember, VOTERS_IN_DATABASE};
 use super::error::EtcdSnapshotError as Error;
 use super::roster::{Change, Roster, Verdict};
 use super::snap;
@@ -24,8 +24,6 @@ use super::wal::{EtcdEntry, EtcdLog, MEMBERSHIP_CHANGE};
 
 /// The first version that allows several learners.
 const SEVERAL_LEARNERS: (u64, u64) = (3, 6);
-/// The first version whose Raft takes its voters from the bucket `members`.
-pub(super) const VOTERS_IN_DATABASE: (u64, u64) = (3, 7);
 
 /// What a database shows of the changes that it contains.
 struct Evidence {
