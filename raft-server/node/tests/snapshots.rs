@@ -357,3 +357,23 @@ fn restoring_member_refuses_requests_at_once_and_names_the_entry() {
     converges(&mut c, 3);
     assert_eq!(count(&mut c, 3, LOCAL), Ok(of_any_age("21")));
 }
+
+/// Its log is up to date, so its leader sees no lag.
+#[test]
+fn restoring_member_does_not_stand_in_for_a_member_that_is_to_stop() {
+    let (mut c, leader) = led(nodes(3).keep(0));
+    write_all(&mut c, ["before"]);
+    c.run_for(A_WHILE);
+    c.cut_off(3);
+    write_all(&mut c, 0..20);
+    c.run_for(2 * c.status(1).settings.election_timeout_min);
+    assert!(c.block_on(leader.compact()).unwrap() > LogIndex(20));
+    c.apply_by_hand(3);
+    c.heal();
+    c.run_for(A_WHILE);
+    let verdict = c.block_on(leader.may_stop(NodeId(2)));
+    assert!(!verdict.is_yes() && verdict.reason.contains("restoring"), "{verdict}");
+    c.apply_at_once(3);
+    converges(&mut c, 3);
+    assert!(c.block_on(leader.may_stop(NodeId(2))).is_yes());
+}
