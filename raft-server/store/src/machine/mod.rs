@@ -397,7 +397,8 @@ impl StateMachine for KvStateMachine {
             let failure = error.to_owned();
             return Err(self.record_failure(&failure));
         }
-        Ok(self.store.database.durable_applied())
+        // A command that reads the past writes a part of its batch, which a background flush may make durable.
+        Ok(self.store.database.durable_applied().min(self.written.applied.index))
     }
 
     fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
