@@ -43,7 +43,7 @@ pub(super) async fn cases(world: &World<'_>) {
     let client = world.client(3, Retry::ExactlyOnce);
     // New connections exchange packets for a while.
     client.leases().await.unwrap();
-    pass(Duration::from_secs(2)).await;
+    pass(Duration::from_secs(3)).await;
     ranges(world, &client).await;
     writes(world, &client).await;
     watches_and_locks(world, &client).await;
