@@ -40,7 +40,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .PHONY: api api-lists python book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses
+.PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses narrow-link
 .PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures upgrade-groups
 
 help:
@@ -143,7 +143,9 @@ features:
 compatibility: prerequisites ## Compile the programs of each release, or with ONLY=VERSION of one, with the crates as they are
 	@scripts/compatibility.sh "$(TARGET_DIR)" $(ONLY)
 
-release-checks: minimum-rust macos semver ## Check the minimum Rust version, macOS, and the API against the last release
+release-checks: minimum-rust macos semver advisories packages book upgrade-groups crashloop fuzz
+release-checks: bounded-disk install-bench etcd-sizes bench-tcp large package-test ten-minutes specification
+release-checks: ## Run each check that is neither in .ci/run nor in acceptance; takes hours, and needs root
 
 minimum-rust: prerequisites
 	@scripts/release_checks.sh "$(TARGET_DIR)" $@
@@ -219,6 +221,11 @@ chaos: server ## Run processes under faults of all kinds for MINUTES; verify wha
 witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each figure; takes BENCH_ARGS
 	$(CARGO) build --workspace --bin witnesses
 	"$(TARGET_DIR)/debug/witnesses" --server "$(SERVER)" $(BENCH_ARGS)
+
+narrow-link: server ## Let a member catch up over a narrow link, by entries and by a snapshot; fail after a needless election
+	@scripts/narrow_link.sh "$(SERVER)" entries udp 1 40
+	@scripts/narrow_link.sh "$(SERVER)" snapshot udp 1 40
+	@scripts/narrow_link.sh "$(SERVER)" entries tcp 4 40
 
 etcd-compare: server ## Send the same requests to raft-server and to etcd; compare the responses
 	@scripts/etcd/compare.sh "$(SERVER)"

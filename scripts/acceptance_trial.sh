@@ -77,6 +77,10 @@ main() {
             need cc gcc
             variables=(MINUTES="$chaos_minutes")
             ;;
+        narrow-link)
+            need_namespaces
+            need curl curl nft nftables tc iproute2
+            ;;
         runbooks)
             need_machines
             need jq jq vmstat procps

@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run, make release-checks]
+        command: [.ci/run, make minimum-rust macos semver]
     env:
       CARGO_TARGET_DIR: /target
     steps:
