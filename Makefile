@@ -104,8 +104,8 @@ book: scenario-docs ## Build the manual as a searchable book, in book/ of the ta
 	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && scripts/book.py "$$@"' \
 		bash "$(TARGET_DIR)" "$(SCENARIO_DOCS)"
 
-acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS and SERVER
-	@scripts/acceptance.sh "$(TARGET_DIR)"
+acceptance: python ## Run the long trials that have not passed with these sources, and show one table; takes TRIALS, SERVER and RERUN
+	@SERVER="$(if $(SERVER_BUILD),,$(SERVER))" scripts/acceptance.sh "$(TARGET_DIR)"
 
 fmt:
 	$(CARGO) fmt --all -- --check

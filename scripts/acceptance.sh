@@ -3,9 +3,14 @@
 # except etcd's own suites, which have only their own limit. The log of each is in the directory `acceptance` of the
 # target directory. acceptance_trial.sh installs what a trial needs.
 #
+# A trial that has passed is remembered under its digest from acceptance_digest.py, and does not run again with that
+# digest. The programs are built only if a trial has to run.
+#
 # usage: acceptance.sh TARGET_DIR
 #
 #   TRIALS         the trials to run, by the names of their make targets; all by default
+#   RERUN          if 1, the results of these trials are forgotten first
+#   SERVER         the program of the trials; by default it is built
 #   RELEASE_0_1_0  the program of that release, for the runbooks; by default it is built
 #   CI             if `true`, a skipped trial fails the run
 set -euo pipefail
@@ -16,6 +21,7 @@ if [ "$#" != 1 ]; then
 fi
 target_dir="$(realpath -m "$1")"
 logs="$target_dir/acceptance"
+passes="$logs/passed"
 cd "$(dirname "$0")/.."
 source scripts/debian.sh
 
@@ -42,9 +48,11 @@ rows=()
 status=0
 group=
 interrupted=
+out_of_time=
+declare -A digests=() stamps=()
 
 main() {
-    local trial trials
+    local trial trials missing=()
     read -r -d '' -a trials <<<"${TRIALS:-}" || true
     [ "${#trials[@]}" != 0 ] || trials=("${all_trials[@]}")
     for trial in "${trials[@]}"; do
@@ -53,30 +61,60 @@ main() {
             exit 2
         fi
     done
-
-    # The trials run in the background, where they cannot ask before they install a package.
-    if is_on_terminal; then
-        for trial in "${trials[@]}"; do
-            INSTALL_ONLY=1 scripts/acceptance_trial.sh "$target_dir" "$trial" || true
-        done
-        export INSTALL_PACKAGES=no
+    if [[ ! ${RERUN:-} =~ ^[01]?$ ]]; then
+        echo "RERUN is \`$RERUN\`, and must be 0 or 1" >&2
+        exit 2
     fi
 
+    read_digests "${trials[@]}"
+    for trial in "${trials[@]}"; do
+        [ "${RERUN:-}" != 1 ] || rm -rf "${passes:?}/$trial"
+        is_remembered "$trial" || missing+=("$trial")
+    done
+    if [ "${#missing[@]}" != 0 ]; then
+        prepare "${missing[@]}"
+        read_digests "${trials[@]}"
+    fi
+
+    # The build does not count towards the total.
+    SECONDS=0
     mkdir -p "$logs"
     trap 'interrupted=1' INT TERM HUP
     trap end_group EXIT
     for trial in "${trials[@]}"; do
         rm -f "$logs/$trial.log"
-        if [ -n "$interrupted" ]; then
+        if is_remembered "$trial"; then
+            recall "$trial"
+        elif [ -n "$interrupted" ]; then
             record "$trial" "FAILED: not started, the run was interrupted" 0 -
         elif [ "$trial" != "$trial_apart" ] && [ "$SECONDS" -ge "$total_seconds_max" ]; then
             record "$trial" "FAILED: not started, the run has no time left" 0 -
+            out_of_time=1
         else
             run "$trial"
+            # The sources of the other trials may have changed meanwhile.
+            read_digests "${trials[@]}"
         fi
     done
     print_table
+    if [ -n "$out_of_time" ]; then
+        printf '\nThe run is out of time. The same command%s continues with the trials that have not passed.\n' \
+            "$([ "${RERUN:-}" != 1 ] || echo ' without RERUN')"
+    fi
     return "$status"
+}
+
+# Takes the trials that have to run.
+prepare() {
+    local trial
+    make --no-print-directory server debug-build ${SERVER:+"SERVER=$SERVER"}
+    # The trials run in the background, where they cannot ask before they install a package.
+    if is_on_terminal; then
+        for trial; do
+            INSTALL_ONLY=1 scripts/acceptance_trial.sh "$target_dir" "$trial" || true
+        done
+        export INSTALL_PACKAGES=no
+    fi
 }
 
 run() {
@@ -105,12 +143,49 @@ run() {
         [ "${CI:-}" != true ] || result="FAILED: $result"
     elif [ "$code" = "$code_time_limit" ] || [ $((SECONDS - started)) -gt "$seconds_max" ]; then
         result="FAILED: ended at $limit"
+        [ "$seconds_max" = $((minutes_max[$trial] * 60)) ] || out_of_time=1
     else
         result=FAILED
     fi
     [[ $result != FAILED* ]] || tail -n 20 "$log" | sed 's/^/    /'
     echo "$trial $result"
     record "$trial" "$result" $((SECONDS - started)) "$log"
+    [ "$result" != passed ] || remember "$trial" $((SECONDS - started)) "$log"
+}
+
+# Takes trials. One whose digest cannot be computed has none: it runs, and is not remembered.
+read_digests() {
+    local trial digest stamp
+    for trial; do
+        digests[$trial]='' stamps[$trial]=''
+    done
+    while read -r trial digest stamp; do
+        digests[$trial]="$digest" stamps[$trial]="$stamp"
+    done < <(scripts/acceptance_digest.py "$@")
+}
+
+is_remembered() {
+    [ -n "${digests[$1]}" ] && [ -s "$passes/$1/${digests[$1]}" ]
+}
+
+recall() {
+    local file="$passes/$1/${digests[$1]}" seconds date
+    read -r seconds date <"$file"
+    record "$1" "passed (remembered from $date)" "$seconds" "$file.log"
+}
+
+# Takes a trial that has just passed, its seconds and its log.
+remember() {
+    local before="${digests[$1]} ${stamps[$1]}" file="$passes/$1/${digests[$1]}"
+    read_digests "$1"
+    if [ -z "${digests[$1]}" ] || [ "${digests[$1]} ${stamps[$1]}" != "$before" ]; then
+        echo "$1 is not remembered: its sources have changed while it ran, or cannot be read"
+        return
+    fi
+    mkdir -p "$passes/$1"
+    cp "$3" "$file.log"
+    echo "$2 $(date '+%F %R')" >"$file.new"
+    mv "$file.new" "$file"
 }
 
 # Ends what is left of a trial, so that it does not disturb the next one.

@@ -102,7 +102,8 @@ main() {
             exit 2
             ;;
     esac
-    [ "${INSTALL_ONLY:-}" = 1 ] || exec make --no-print-directory "$trial" "${variables[@]}"
+    [ "${INSTALL_ONLY:-}" = 1 ] ||
+        exec make --no-print-directory "$trial" "${variables[@]}" ${SERVER:+"SERVER=$SERVER"}
 }
 
 skip() {

@@ -32,6 +32,7 @@ const NO_CHECKS: &[&str] = &[
     "mutants",
     "mutants-generated",
     // Parts of other programs.
+    "scripts/acceptance_digest.py",
     "scripts/etcd/compare/permitted.py",
     "scripts/over_tcp.sh",
 ];
