@@ -222,7 +222,8 @@ witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each f
 	$(CARGO) build --workspace --bin witnesses
 	"$(TARGET_DIR)/debug/witnesses" --server "$(SERVER)" $(BENCH_ARGS)
 
-narrow-link: server ## Let a member catch up over a narrow link, by entries and by a snapshot; fail after a needless election
+narrow-link: server ## Send the largest entry, a backlog and a snapshot over a narrow link; fail after a needless election
+	@scripts/narrow_link.sh "$(SERVER)" entry udp 1 40
 	@scripts/narrow_link.sh "$(SERVER)" entries udp 1 40
 	@scripts/narrow_link.sh "$(SERVER)" snapshot udp 1 40
 	@scripts/narrow_link.sh "$(SERVER)" entries tcp 4 40

@@ -44,6 +44,7 @@ pub(crate) struct DelayLimit {
     reduced_at: Instant,
     /// The most bytes in flight since `used_since`.
     used_bytes: u64,
+    /// When half of the limit was last in use, or the limit was last reviewed.
     used_since: Instant,
 }
 
@@ -100,6 +101,9 @@ impl DelayLimit {
             *least = round_trip.min(*least);
         }
         self.used_bytes = self.used_bytes.max(in_flight + bytes);
+        if 2 * self.used_bytes >= self.bytes() {
+            (self.used_bytes, self.used_since) = (0, now);
+        }
         if sent_at < self.reduced_at {
             return;
         }
@@ -180,6 +184,29 @@ mod tests {
         assert!(limit_after(&[100]) > fast / 2);
         assert!(limit_after(&[100, 100]) < fast / 20);
         assert!(limit_after(&[20, 40, 60]) < fast / 20);
+    }
+
+    #[test]
+    fn limit_of_a_fast_transfer_ends_one_period_after_it() {
+        let mut now = Instant::now();
+        let mut limit = DelayLimit::new(now, 1500);
+        let mut exchange = |limit: &mut DelayLimit, bytes, is_reached| {
+            limit.release_unused(now, 0);
+            let acknowledged = Acknowledged { bytes, sent_at: now };
+            now += Duration::from_millis(1);
+            limit.on_acknowledged(now, acknowledged, 0, is_reached);
+        };
+        for _ in 0..8 {
+            let bytes = limit.bytes();
+            exchange(&mut limit, bytes, true);
+        }
+        let (fast, bytes) = (limit.bytes(), limit.bytes());
+        exchange(&mut limit, bytes, false);
+        // Heartbeats alone follow.
+        (0..UNUSED_TIME_MIN.as_millis()).for_each(|_| exchange(&mut limit, 100, false));
+        assert_eq!(limit.bytes(), fast);
+        exchange(&mut limit, 100, false);
+        assert!(limit.bytes() < 2 * bytes_min(1500), "{} of {fast}", limit.bytes());
     }
 
     #[test]
