@@ -266,13 +266,16 @@ fn findings_of_groups(
 fn findings_of_problems(problems: impl Iterator<Item = (GroupId, Problem)>) -> Vec<Finding> {
     use ProblemKind::{
         CatchingUp, Conflict, DiskStalled, Excluded, LeaderSilent, LowOnSpace, NoLeader,
-        NotAdmitted, SnapshotRefused, Stopped, VoterUnconnected,
+        NotAdmitted, Restoring, SnapshotRefused, Stopped, VoterUnconnected,
     };
     let is_of_host = |kind| {
         matches!(
             kind,
             Stopped | SnapshotRefused | Excluded | NotAdmitted | LowOnSpace | DiskStalled
-        ) || matches!(kind, NoLeader | LeaderSilent | CatchingUp | Conflict | VoterUnconnected)
+        ) || matches!(
+            kind,
+            NoLeader | LeaderSilent | CatchingUp | Restoring | Conflict | VoterUnconnected
+        )
     };
     let mut problems = Vec::from_iter(problems.filter(|(_, it)| !is_of_host(it.kind)));
     problems.sort_by_key(|(_, it)| it.kind);

@@ -107,6 +107,7 @@ pub(crate) struct PublishedStatus {
     /// The voters that run on a new disk, and are not replaced yet.
     wiped: Vec<NodeId>,
     is_storage_stalled: bool,
+    is_restoring: bool,
     is_witness: bool,
     pub(crate) at: Instant,
 }
@@ -311,6 +312,7 @@ impl PublishedStatus {
             committed: Arc::clone(core.committed_membership()),
             wiped: Vec::new(),
             is_storage_stalled: core.is_storage_stalled(),
+            is_restoring: core.restoring_to().is_some(),
             is_witness: core.config().is_witness(),
             at: Instant::now(),
         }
@@ -322,6 +324,7 @@ impl PublishedStatus {
             explanation: &self.explanation,
             has_leader_contact: self.leader_in_contact.is_some(),
             is_storage_stalled: self.is_storage_stalled,
+            is_restoring: self.is_restoring,
             is_witness: self.is_witness,
             wiped: &self.wiped,
             full_copies: self.full_copies,

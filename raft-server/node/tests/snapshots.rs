@@ -9,8 +9,8 @@ use raft_core::{
     ReadConsistency, SendOutcome, SnapshotStage, Term,
 };
 use raft_server_node::{
-    EventStream, NodeHandle, ProposeError, ReadError, SnapshotRequestError, StartError, StopReason,
-    StreamedEvent,
+    EventStream, NodeHandle, ProblemKind, ProposeError, ReadError, SnapshotRequestError,
+    StartError, StopReason, StreamedEvent,
 };
 use raft_storage::MemSnapshotStore;
 use raft_testkit::{PortCall, install_snapshot, sent};
@@ -371,8 +371,12 @@ fn restoring_member_does_not_stand_in_for_a_member_that_is_to_stop() {
     c.apply_by_hand(3);
     c.heal();
     c.run_for(A_WHILE);
-    let verdict = c.block_on(leader.may_stop(NodeId(2)));
-    assert!(!verdict.is_yes() && verdict.reason.contains("restoring"), "{verdict}");
+    for asked in [1, 2, 3].map(|node| c.node_handle(node)) {
+        let verdict = c.block_on(asked.may_stop(NodeId(2)));
+        assert!(!verdict.is_yes() && verdict.reason.contains("is restored"), "{verdict}");
+    }
+    let restoring = c.node_handle(3);
+    assert_eq!(c.block_on(restoring.own_problems())[0].kind, ProblemKind::Restoring);
     c.apply_at_once(3);
     converges(&mut c, 3);
     assert!(c.block_on(leader.may_stop(NodeId(2))).is_yes());

@@ -26,14 +26,10 @@ impl Driver {
         let status = self.status_now();
         // An insight is code of the program. Its panic must not stop the node, which then counts as silent.
         let found = catch_unwind(AssertUnwindSafe(|| diagnosis::evidence(&self.shared, &status)));
-        let Ok(mut evidence) = found else {
+        let Ok(evidence) = found else {
             arrivals.inquiries.clear();
             return;
         };
-        // A snapshot of few entries is no lag, but its restore may take minutes, in which the node serves nothing.
-        if self.core.restoring_to().is_some() && !self.shared.is_witness {
-            evidence.unfitness.get_or_insert_with(|| "it is restoring a snapshot".to_owned());
-        }
         for (to, id) in arrivals.inquiries.drain(..) {
             // A node that shuts down is about to be silent.
             if self.drain_deadline.is_none() && !arrivals.shutdown {

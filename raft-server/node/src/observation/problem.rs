@@ -62,6 +62,8 @@ pub enum ProblemKind {
     WitnessIsLearner,
     /// It has applied nothing, or much less than is committed.
     CatchingUp,
+    /// Its state machine restores a snapshot.
+    Restoring,
     /// A voter has lost its disk, or entries that it had acknowledged.
     VoterLostData,
     /// Nothing is exchanged with a peer of another history, kind or release.
@@ -130,6 +132,7 @@ impl ProblemKind {
                     | Self::LeaderSilent
                     | Self::Stalled
                     | Self::WitnessLeads
+                    | Self::Restoring
             )
     }
 
@@ -146,6 +149,7 @@ impl ProblemKind {
                 | Self::WitnessLeads
                 | Self::OneFullCopy
                 | Self::CatchingUp
+                | Self::Restoring
                 | Self::VoterSilent
         )
     }
@@ -156,7 +160,7 @@ impl ProblemKind {
             Self::Stopped | Self::DriverSilent => "node",
             Self::ApplyFailed | Self::Stalled | Self::CatchingUp => "apply",
             Self::Contradiction | Self::NoLeader | Self::LeaderSilent => "leader",
-            Self::SnapshotRefused | Self::SnapshotsFail => "snapshots",
+            Self::SnapshotRefused | Self::SnapshotsFail | Self::Restoring => "snapshots",
             Self::Excluded | Self::NotAdmitted | Self::VoterLostData => "membership",
             Self::WrongState | Self::Diverged | Self::Alarm => "state",
             Self::CertificateExpired => "certificate",

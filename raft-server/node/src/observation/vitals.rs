@@ -24,6 +24,7 @@ pub(crate) struct CoreView<'a> {
     pub(crate) explanation: &'a Explanation,
     pub(crate) has_leader_contact: bool,
     pub(crate) is_storage_stalled: bool,
+    pub(crate) is_restoring: bool,
     pub(crate) is_witness: bool,
     /// The voters that run on a new disk, and are not replaced yet.
     pub(crate) wiped: &'a [NodeId],
@@ -48,7 +49,15 @@ impl Vitals {
         let stalled = core.is_storage_stalled.then(|| {
             Problem::new(ProblemKind::DiskStalled, "the disk of this node completes no write")
         });
-        let of_node = [failed, stalled, admission(raft), leader(core), lag(raft), copies(core)];
+        // A snapshot of few entries is no lag, but its restore may take minutes.
+        let restoring = (core.is_restoring && !core.is_witness).then(|| {
+            Problem::new(
+                ProblemKind::Restoring,
+                "requests are refused while a snapshot is restored",
+            )
+        });
+        let of_node =
+            [failed, stalled, admission(raft), leader(core), lag(raft), restoring, copies(core)];
         let growth = raft.settings.compaction.follower_bytes_max.saturating_sub(raft.log_bytes);
         Self {
             problems: of_node.into_iter().flatten().chain(voters(core)).collect(),
@@ -153,6 +162,7 @@ mod tests {
             explanation: &core.explain(Timestamp(0)),
             has_leader_contact: false,
             is_storage_stalled: true,
+            is_restoring: true,
             is_witness: false,
             wiped: &[NodeId(3)],
             full_copies: Some(1),
