@@ -28,10 +28,13 @@ const NOTICE_TIME: Duration = Duration::from_secs(7);
 const UNCONNECTED: &str = "no connection to node ";
 /// The same for a member that is stalled, low on space or about to stop.
 const UNHEALTHY: &str = "this node leaves the leadership to healthier voters: ";
+/// The same for a member whose status is an old one.
+const DRIVER_SILENT: &str = "the driver does not respond";
 /// How the problems begin that leave a member fit. Every other problem counts against it.
-const HARMLESS: [&str; 6] = [
+const HARMLESS: [&str; 7] = [
     Problem::ONE_FULL_COPY,
     "no connection to ",
+    "nothing is exchanged with node ",
     "this witness has no room",
     "the alarm NOSPACE",
     "the last snapshot has failed",
@@ -119,6 +122,7 @@ fn member_evidence(before: &StatusReport, reports: &Reports) -> MemberEvidence {
         |start| explanation.findings.iter().filter_map(move |it| it.text.strip_prefix(start));
     let is_harmless = |problem: &String| {
         HARMLESS.iter().any(|start| problem.starts_with(start))
+            || problem.starts_with("node ") && problem.contains(" refuses the snapshot")
             || missing_voter(problem).is_some_and(|it| it != status.node)
     };
     let lags = !status.is_witness() && status.applied_index < before.commit_index;
@@ -128,6 +132,7 @@ fn member_evidence(before: &StatusReport, reports: &Reports) -> MemberEvidence {
     (evidence.term, evidence.leader) = (status.term, status.leader);
     evidence.unfitness = problem
         .or_else(|| after(UNHEALTHY).next().map(str::to_owned))
+        .or_else(|| after(DRIVER_SILENT).next().map(|_| DRIVER_SILENT.to_owned()))
         .or_else(|| lags.then(|| "it has not applied what is committed".to_owned()));
     evidence.unconnected = after(UNCONNECTED).filter_map(id).collect();
     if status.role == Role::Leader {
@@ -257,6 +262,10 @@ mod tests {
             ),
             (verdict_after(2, finding(leaving)), "node 2: it is about to stop"),
             (
+                verdict_after(2, finding("the driver does not respond; this state is 9 s old")),
+                "node 2: the driver does not respond",
+            ),
+            (
                 verdict_after(3, finding("no connection to node 2: timed out")),
                 "does not reach node 3",
             ),
@@ -281,6 +290,8 @@ mod tests {
     fn problem_counts_against_the_voter_that_it_names() {
         for (reporter, text, expected) in [
             (2, "node 1 has lost its data, and does not vote: replace it", "yes, "),
+            (2, "nothing is exchanged with node 1: it has another history", "yes, "),
+            (2, "node 1 refuses the snapshot up to entry 7", "yes, "),
             (2, "task 1 of the program has failed", "yes, "),
             (2, "node 2 does not respond to the leader", "no, "),
             (1, "node 3 has lost entries that it had acknowledged: replace it", "no, "),
