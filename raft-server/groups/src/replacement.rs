@@ -48,14 +48,18 @@ pub(crate) enum Next {
 
 /// A successor has caught up when its log gets through a round within an election timeout (thesis §4.2.1).
 ///
-/// Its state machine only has to reach the end of the first round that its log gets through. Under overload no state machine keeps up with the log,
-/// and the successor's never gains on the others.
+/// Under overload no state machine keeps up with the log, and the successor's never gains on the others. So it only has to
+/// reach a *target*: the end of the first round that its log gets through while it applies entries. The target moves on only
+/// after a round in which neither has advanced, as during another snapshot.
 #[derive(Clone, Copy, Debug)]
 struct Round {
     node: NodeId,
     end: Position,
     began: Instant,
-    is_stored: bool,
+    /// The most that the successor is known to have applied.
+    applied: LogIndex,
+    has_target: bool,
+    keeps_target: bool,
 }
 
 impl Replacement {
@@ -101,13 +105,23 @@ impl Replacement {
         self.round.take_if(|it| it.node != node);
         if let Some(round) = self.round.as_mut().filter(|it| it.began.elapsed() <= time_max) {
             let is_stored = reached.stored >= round.end.stored;
-            round.is_stored |= is_stored;
+            round.has_target |= is_stored && reached.applied > LogIndex::ZERO;
+            round.keeps_target |=
+                round.has_target && (is_stored || reached.applied > round.applied);
+            round.applied = round.applied.max(reached.applied);
             return is_stored && reached.applied >= round.end.applied;
         }
         // The answer is older than the new round, and its host may have failed since.
-        let applied = self.round.filter(|it| it.is_stored).map_or(committed, |it| it.end.applied);
-        let end = Position { stored: committed, applied };
-        self.round = Some(Round { node, end, began: Instant::now(), is_stored: false });
+        let kept = self.round.filter(|it| it.keeps_target);
+        let target = kept.map_or(committed, |it| it.end.applied);
+        self.round = Some(Round {
+            node,
+            end: Position { stored: committed, applied: target },
+            began: Instant::now(),
+            applied: kept.map_or(LogIndex::ZERO, |it| it.applied),
+            has_target: kept.is_some(),
+            keeps_target: false,
+        });
         false
     }
 }
@@ -187,9 +201,20 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn log_has_to_keep_up_and_the_state_machine_has_to_reach_the_first_round() {
-        assert_eq!(rounds([(100, 0), (200, 50), (300, 100)]).await, [false, false, true]);
+        assert_eq!(rounds([(100, 1), (200, 50), (300, 100)]).await, [false, false, true]);
         // As after a snapshot that has taken long.
         let answers = [(0, 0), (100, 100), (300, 150), (400, 300)];
         assert_eq!(rounds(answers).await, [false, false, false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_that_arrive_during_a_restore_have_to_be_applied() {
+        let answers = [(100, 0), (200, 0), (300, 100), (400, 300)];
+        assert_eq!(rounds(answers).await, [false, false, false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_round_keeps_the_target_of_a_state_machine_that_advances() {
+        assert_eq!(rounds([(100, 1), (150, 50), (300, 100)]).await, [false, false, true]);
     }
 }

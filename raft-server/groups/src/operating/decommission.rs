@@ -194,8 +194,9 @@ impl GroupHost {
             .leadership()
             .leader
             .ok_or_else(|| waiting("it has no quorum, or its member here was never admitted"))?;
-        if shards.is_some() {
-            // A split needs the members that have committed it.
+        let successor = plan.successor(group, membership, |it| self.takes_members(it));
+        // A split needs the members that have committed it. A move names its version, and must begin under overload too.
+        if shards.is_some() && !matches!(successor, Ok(Some(_))) {
             member.read_barrier(ReadConsistency::Linearizable).await.map_err(waiting)?;
         }
         if let Some(shards) = shards.as_ref().filter(|it| it.is_busy(group)) {
@@ -206,7 +207,7 @@ impl GroupHost {
         if membership.is_joint() || !membership.contains(plan.host) {
             return Err(waiting("its member here waits for a membership, or was never added"));
         }
-        let to = plan.successor(group, membership, |it| self.takes_members(it))?;
+        let to = successor?;
         if let Some((to, shards)) = to.zip(shards) {
             let begin =
                 shards.move_command(group, plan.host, to).ok_or_else(|| waiting(NOT_ENDED))?;

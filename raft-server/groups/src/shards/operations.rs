@@ -114,6 +114,12 @@ impl Shards {
         let work = async {
             let is_listed = self.local.parts.watcher.wires.listed_peers().contains(&to);
             let (mut has_begun, mut votes, mut old) = (false, false, None);
+            // Under overload every read may time out. The step names its version, so an outdated description does no harm.
+            let known = self.local.table().shard(group).cloned();
+            if let Some(it) = known.filter(|it| is_listed && it.has(from) && !it.has(to)) {
+                (votes, old) = (it.is_voter(from), it.incarnation(from));
+                has_begun = self.begin(&it, Some(Operation::Move { from, to }), time_max).await?;
+            }
             loop {
                 let shard = self.describe(group, time_max).await?;
                 if !has_begun && shard.has(from) {

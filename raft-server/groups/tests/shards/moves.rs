@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{Body, Membership, MembershipChange, NodeId, Payload, Priority};
-use raft_server_groups::GroupHost;
 use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
+use raft_server_groups::{GroupHost, HostLimits};
 use raft_server_node::typed::encode;
 use raft_transport_mem::Hub;
 use tokio::task::{JoinHandle, JoinSet};
@@ -176,6 +176,32 @@ async fn shard_moves_while_each_command_waits_for_longer_than_an_election_timeou
     }
     shift(&world, 3, 4).await.unwrap();
     assert_members(&world, &[1, 2, 4], &[]);
+}
+
+#[tokio::test]
+async fn move_begins_although_every_read_times_out() {
+    let (hub, mut hosts, mut shards) = (Hub::new(), Vec::new(), Vec::new());
+    let mut limits = HostLimits::default();
+    limits.response_time_max = Some(Duration::from_millis(200));
+    for node in 1..=4 {
+        let host = builder(&hub, node).limits(limits).start().await.unwrap();
+        shards.push(Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap());
+        hosts.push(host);
+    }
+    for founder in &shards[..3] {
+        founder.create(LEFT, KeyRange::default(), voters(1..=3)).await.unwrap();
+    }
+    let first = hosts[0].group(LEFT).unwrap();
+    first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    until_quiet(&hosts[..3]).await;
+    let burst = (0..CLIENTS).map(|_| {
+        let (shards, command) = (shards[0].clone(), encode(&SLOW).unwrap());
+        async move { drop(shards.propose(LEFT, KeyRange::single(SLOW), &command, PATIENCE).await) }
+    });
+    burst.collect::<JoinSet<()>>().join_all().await;
+    // The call may time out, but the hosts finish what it has begun.
+    drop(shards[0].move_member(LEFT, NodeId(3), NodeId(4), Duration::from_millis(500)).await);
+    until("it has moved", || hosts[2].is_destroyed(LEFT)).await;
 }
 
 /// Host 2 still reaches the leader, so the member on host 3 holds no election. These hosts do not measure their disks, which
