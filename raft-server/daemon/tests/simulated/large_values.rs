@@ -8,6 +8,7 @@ use raft_server_client::Retry;
 use raft_server_fixtures::etcd_requests;
 use raft_server_fixtures::raw_client::put_request;
 use raft_server_protocol::commands::Put;
+use raft_testkit::node_swarm::Conditions;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -58,6 +59,8 @@ fn small_write_passes_large_ones_that_wait() {
 #[test]
 fn small_write_at_a_follower_does_not_wait_for_the_sessions_of_large_ones() {
     with_cluster(0, async |cluster, _| {
+        // On the usual network each long delay stalls a link, and the 6 MB would take about as long as their clients wait.
+        cluster.network.set_conditions(Conditions { delay_millis: 1, ..Conditions::GOOD });
         let earlier =
             large_writes_before_a_small_one(cluster, cluster.follower(), 100, 64 << 10).await;
         assert!(earlier <= 24, "{earlier} large writes before the small one");
