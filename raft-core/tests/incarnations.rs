@@ -248,6 +248,21 @@ fn response_to_a_round_before_the_session_counts_for_nothing() {
     assert_eq!(match_index(&node), LogIndex(1));
 }
 
+/// Otherwise its empty successor could elect a voter that has never met it, and that lacks what it has acknowledged.
+#[test]
+fn promotion_before_the_next_heartbeat_pins_the_new_voter() {
+    let learners = [NodeId(2)].into();
+    let mut node = single_leader(Membership { learners, ..pinned(&[(1, 1)]) });
+    let outcome = AppendOutcome::Matched { match_index: LogIndex(1) };
+    let matched = AppendEntriesResponse { round: Round(1), outcome };
+    node.receive_from((2, 7), 1, Body::AppendEntriesResponse(matched));
+    let when = raft_core::PromoteWhen::Now;
+    change(&mut node, 1, MembershipChange::Promote { node: NodeId(2), when });
+    let membership = node.node.membership();
+    assert!(membership.is_voter(NodeId(2)));
+    assert_eq!(membership.incarnation(NodeId(2)), Some(Incarnation(7)));
+}
+
 /// The node with the next incarnation lacks what its predecessor has acknowledged.
 #[test]
 fn acknowledgements_of_a_predecessor_do_not_count() {

@@ -71,7 +71,7 @@ impl Batch {
     /// The weight of the commands, if the message is large.
     fn large_bytes(&self, state: &NodeState) -> Option<u64> {
         let weights = self.sent.proposals.iter().map(|it| Entry::command_weight_bytes(&it.command));
-        Some(weights.sum()).filter(|&bytes| bytes >= LARGE_BYTES_MIN && state.expects_narrow_links)
+        Some(weights.sum()).filter(|&bytes| bytes >= LARGE_BYTES_MIN && state.has_rules_of_format_3)
     }
 
     fn has_attempts_left(&self, state: &NodeState) -> bool {

@@ -67,9 +67,9 @@ pub(crate) struct NodeState {
     pub(crate) observations: Observations,
     pub(crate) outbox: Outbox,
     pub(crate) effects: Effects,
-    /// False only in the replay of release 0.1.2 or 0.1.3, whose leaders and followers send other messages when a
-    /// response is late. A replay that differed there would skip the very calls that explain an election.
-    pub(crate) expects_narrow_links: bool,
+    /// False only in the replay of release 0.1.2 or 0.1.3, which send other messages when a response is late, and pin
+    /// a new voter later. A replay that differed there would skip the very calls that explain an election.
+    pub(crate) has_rules_of_format_3: bool,
 }
 
 recorded! {
@@ -77,7 +77,7 @@ recorded! {
         now, log, settings, term, memberships, incarnations, agreement, candidacy, vote_withholding,
         failed_leaderships, transfer, random, persists, fetches, apply, undecided, unanswered,
         freshness, snapshots, restore, observations, outbox, effects,
-        expects_narrow_links since 3 = false,
+        has_rules_of_format_3 since 3 = false,
     }
 }
 
@@ -124,7 +124,7 @@ impl NodeState {
             observations: Observations::default(),
             outbox: Outbox::default(),
             effects: Effects::default(),
-            expects_narrow_links: true,
+            has_rules_of_format_3: true,
         })
     }
 

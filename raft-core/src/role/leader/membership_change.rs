@@ -383,8 +383,10 @@ fn requested_configuration(
     if let Some((node, _)) = met.iter().copied().find(contradicts) {
         return Err(MembershipRefusal::IncarnationOfVoter(node));
     }
-    if change.record().is_some() {
-        for (node, incarnation) in met {
+    for (node, incarnation) in met {
+        // Until it is pinned, a voter that has never met it would take the vote of its successor.
+        let gains_vote = target.voters.contains(&node) && !current.is_voter(node);
+        if change.record().is_some() || gains_vote && state.has_rules_of_format_3 {
             target.nodes.entry(node).or_default().incarnation = Some(incarnation);
         }
     }

@@ -38,7 +38,7 @@ impl Leader {
         match self.forwarded.examine(from, &propose) {
             Arrival::New => {}
             // The first response may wait behind entries.
-            Arrival::Repeated(response) if state.expects_narrow_links => {
+            Arrival::Repeated(response) if state.has_rules_of_format_3 => {
                 return state.send_urgent(from, Body::ProposeResponse(response));
             }
             Arrival::Repeated(response) => {

@@ -52,7 +52,7 @@ pub(super) fn rejection_cause(
                 Some(sent) if agrees_to >= sent => RejectionCause::PrevNotSent { sent },
                 // It has waited behind entries that have arrived. If later ones are lost, the match
                 // index stops rising, and the rejection of a later round shows the loss.
-                None if state.expects_narrow_links
+                None if state.has_rules_of_format_3
                     && progress.heartbeats.is_full()
                     && round < progress.matched_in =>
                 {

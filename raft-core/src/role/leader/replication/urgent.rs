@@ -29,7 +29,7 @@ pub(super) fn send_heartbeat(
         }
         ReplicationMode::Snapshot(_) => (false, base_for(peer, state.log(), &state.memberships)),
     };
-    let waits = if state.expects_narrow_links {
+    let waits = if state.has_rules_of_format_3 {
         has_entries_in_flight || is_late(state, progress, round)
     } else {
         let is_replicated = matches!(progress.mode, ReplicationMode::Replicate { .. });
@@ -46,7 +46,7 @@ pub(super) fn send_heartbeat(
 
 /// Whether a response during a probe may be one to an urgent heartbeat.
 pub(super) fn overtakes_probes(state: &NodeState) -> bool {
-    state.config().urgent_heartbeats && state.expects_narrow_links
+    state.config().urgent_heartbeats && state.has_rules_of_format_3
 }
 
 /// Whether the response to the last heartbeat is missing. That heartbeat may wait behind entries that the progress
