@@ -136,6 +136,17 @@ fn a_witness_that_cannot_help_steps_down_and_stays_down() {
     c.run_until(millis(2_000), |c| c.machine(2).total() == 1);
 }
 
+/// Each request of the survivor raises the term of the witness, which cannot campaign before that is durable.
+#[test]
+fn a_witness_informs_a_survivor_without_pre_vote() {
+    let mut c = led_by_node_1(two_and_one().pre_vote(false).timers(Timers::On));
+    c.cut(1, 2);
+    propose(&mut c, 1);
+    c.disk_takes(3, millis(5));
+    c.crash(1, Crash::LoseUnsynced);
+    c.run_until(millis(3_000), |c| c.machine(2).total() == 1);
+}
+
 #[test]
 fn a_witness_informs_a_survivor_that_lacks_its_own_promotion() {
     let mut c = led_by_node_1(Cluster::new(2).spares(1).witness(2).timers(Timers::On));

@@ -99,13 +99,23 @@ impl Follower {
         if state.now() < self.election_deadline {
             return None;
         }
+        let is_durable = state.persists.hard_state_is_durable(&state.term);
+        if !is_durable
+            && !self.behind.is_empty()
+            && !state.storage_is_stalled()
+            && state.has_rules_of_format_3
+        {
+            // Without pre-vote, each candidate that needs this witness has just raised its term.
+            self.election_deadline = state.now().after(state.config().heartbeat_interval / 2);
+            return None;
+        }
         // While its last vote is not durable, the node can neither send that vote nor cast another:
         // the election timeout begins again when it is.
         let leaves_election = state.candidacy.leaves_elections(&state.restore)
             && self.elections_left < ELECTIONS_LEFT_MAX;
         let may_campaign = state.candidacy.campaigns(state.voting(), state.now())
             && !leaves_election
-            && state.persists.hard_state_is_durable(&state.term)
+            && is_durable
             && !state.storage_is_stalled();
         if !may_campaign {
             self.elections_left += u32::from(leaves_election);
