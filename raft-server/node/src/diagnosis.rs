@@ -39,6 +39,12 @@ pub(crate) fn findings(shared: &Shared, vitals: &Vitals) -> Vec<HostFinding> {
     found.extend(refused_snapshots(shared).into_iter().map(HostFinding::SnapshotRefused));
     let transport = shared.service_messages.transport().filter(|_| is_running);
     let unconnected = transport.map(|it| it.unconnected_peers()).unwrap_or_default();
+    let is_connected = |node| unconnected.iter().all(|(other, _)| *other != node);
+    // A host whose log stalls counts all its peers as lost.
+    let is_stalled = vitals.problems.iter().any(|it| it.kind == ProblemKind::DiskStalled);
+    found.extend(
+        out_of_reach(shared, is_connected).filter(|_| !is_stalled).map(HostFinding::Problem),
+    );
     let finding = |(node, last_error)| HostFinding::PeerUnconnected { node, last_error };
     found.extend(unconnected.into_iter().map(finding));
     found.extend(further_problems(shared, vitals).map(HostFinding::Problem));
@@ -104,6 +110,14 @@ pub(crate) fn refused_snapshots(shared: &Shared) -> Vec<RefusedSnapshot> {
 /// A finding in the words of the program, if it has any.
 pub(crate) fn reword(shared: &Shared, finding: &HostFinding) -> Option<String> {
     insights(shared).iter().find_map(|insight| insight.reword(finding))
+}
+
+/// A follower that sleeps keeps its leader while its host is cut off from all others.
+fn out_of_reach(shared: &Shared, is_connected: impl Fn(NodeId) -> bool) -> Option<Problem> {
+    let leader = shared.leadership.get().leader.filter(|&it| !is_connected(it))?;
+    let text = format!("there is no connection to node {leader}, which has led, or to a quorum");
+    let reaches_quorum = shared.membership.known().membership.is_quorum(is_connected);
+    (!reaches_quorum).then(|| Problem::about(leader, ProblemKind::NoLeader, text))
 }
 
 /// The problems that have no kind of finding of their own.

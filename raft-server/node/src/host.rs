@@ -106,6 +106,10 @@ pub trait SimulatedHost: Send + Sync + 'static {
         true
     }
 
+    /// A member of a group has skipped its review of the rare concerns. A simulation may call `review`, which must neither
+    /// step the core nor send anything.
+    fn review_skipped(&self, _review: &mut dyn FnMut()) {}
+
     /// Runs a task until it ends, or until the machine crashes: then the task is dropped.
     fn spawn(&self, task: NodeTask);
 
@@ -159,6 +163,10 @@ impl SimulatedHost for Arc<dyn SimulatedHost> {
 
     fn has_history(&self) -> bool {
         (**self).has_history()
+    }
+
+    fn review_skipped(&self, review: &mut dyn FnMut()) {
+        (**self).review_skipped(review);
     }
 
     fn spawn(&self, task: NodeTask) {
@@ -226,6 +234,11 @@ impl Host {
     /// The simulation that the node is a part of.
     pub(crate) fn simulation(&self) -> Option<&dyn SimulatedHost> {
         self.simulation.as_deref()
+    }
+
+    /// The same, for a caller that changes its owner meanwhile.
+    pub(crate) fn shared_simulation(&self) -> Option<Arc<dyn SimulatedHost>> {
+        self.simulation.clone()
     }
 
     /// The reading of the clock.

@@ -108,6 +108,8 @@ pub(crate) struct PublishedStatus {
     wiped: Vec<NodeId>,
     is_storage_stalled: bool,
     is_restoring: bool,
+    /// Its health shows only the worse level, and a host may drain for days.
+    pub(crate) stalls_while_leaving: bool,
     is_witness: bool,
     pub(crate) at: Instant,
 }
@@ -313,6 +315,7 @@ impl PublishedStatus {
             wiped: Vec::new(),
             is_storage_stalled: core.is_storage_stalled(),
             is_restoring: core.restoring_to().is_some(),
+            stalls_while_leaving: false,
             is_witness: core.config().is_witness(),
             at: Instant::now(),
         }
@@ -325,6 +328,7 @@ impl PublishedStatus {
             has_leader_contact: self.leader_in_contact.is_some(),
             is_storage_stalled: self.is_storage_stalled,
             is_restoring: self.is_restoring,
+            stalls_while_leaving: self.stalls_while_leaving,
             is_witness: self.is_witness,
             wiped: &self.wiped,
             full_copies: self.full_copies,

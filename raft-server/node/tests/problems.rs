@@ -67,16 +67,19 @@ async fn voter_that_has_lost_its_disk_is_a_problem_until_it_is_replaced() {
     }
 }
 
-/// A learner never campaigns, so it keeps the leader that it knew, and has always stayed ready.
+/// A learner never campaigns, so its core keeps the leader that it knew.
 #[tokio::test(start_paused = true)]
-async fn learner_that_is_cut_off_has_a_problem_and_stays_ready() {
+async fn learner_that_is_cut_off_has_a_problem_and_is_not_ready_for_ever() {
     let site = led_site(&[1, 2, 3], None).await;
     site.change(1, raft_core::MembershipChange::Demote { node: NodeId(3) }).await;
     sleep(LONG).await;
     site.part(&[3]);
-    sleep(LONG).await;
+    let timeout = site.nodes[&3].status().await.raft.settings.election_timeout_min;
+    sleep(3 * timeout).await;
     assert_eq!(found(&site, 3).await, [(ProblemKind::LeaderSilent, Some(1))]);
     assert!(!ProblemKind::LeaderSilent.fails_readiness());
+    sleep(8 * timeout).await;
+    assert_eq!(found(&site, 3).await, [(ProblemKind::NoLeader, Some(1))]);
     assert_eq!(found(&site, 1).await, []);
 }
 

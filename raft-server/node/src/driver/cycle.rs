@@ -205,11 +205,8 @@ impl Driver {
         self.step_replay();
         self.step_stored_commit();
         self.step_shedding();
-        if self.review.is_on
-            && let Some(input) =
-                self.snapshots.remove_spare(&self.core, self.now, &mut self.threads)
-        {
-            self.step(input);
+        if self.review.is_on {
+            self.step_spare_snapshot();
         }
         self.snapshots.capture(&mut self.threads);
         self.submit();
@@ -262,6 +259,25 @@ impl Driver {
         self.digests.take(arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_health(arrivals);
+    }
+
+    fn step_spare_snapshot(&mut self) {
+        if let Some(input) = self.snapshots.remove_spare(&self.core, self.now, &mut self.threads) {
+            self.step(input);
+        }
+    }
+
+    /// Lets a simulation run what only a review does, to see that the last cycle was right to skip it.
+    pub(super) fn offer_skipped_review(&mut self) {
+        let Some(simulation) = self.clock.host().shared_simulation() else { return };
+        simulation.review_skipped(&mut || {
+            let arrivals = &mut Arrivals::default();
+            self.step_rare_concerns(arrivals);
+            self.hold_requests(arrivals);
+            self.step_spare_snapshot();
+            self.publish(arrivals);
+            self.forwarding.respond(&*self.transport);
+        });
     }
 
     /// Passes the collected work to the threads, except for entries that may wait for further ones.

@@ -7,6 +7,7 @@ use raft_core::Timestamp;
 use super::cycle::Driver;
 use crate::diagnosis;
 use crate::mailbox::{Arrivals, HostMessage};
+use crate::observation::health::Health;
 use crate::shared::PublishedStatus;
 
 impl Driver {
@@ -15,6 +16,8 @@ impl Driver {
         let now = if self.is_resting() { Timestamp(0) } else { self.now };
         let mut status = PublishedStatus::of(&self.core, now);
         status.leader_in_contact = self.leader_in_contact();
+        status.stalls_while_leaving =
+            self.health.own == Health::Leaving && self.is_machine_stalled();
         status.without_wiped(|it| self.life.knows_as_wiped(it))
     }
 

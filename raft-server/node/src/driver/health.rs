@@ -27,6 +27,9 @@ pub(super) const SPACE_INTERVAL: Duration = Duration::from_millis(250);
 /// Each transfer that fails holds up the writes, so the pause before the next one doubles, so many times.
 const DOUBLINGS_MAX: u32 = 4;
 
+/// A follower whose log has completed no write for so many stall timeouts ignores its leader.
+const STALLS_BEFORE_SILENCE: u32 = 4;
+
 impl Driver {
     /// Finds the health of this node. Comes after the completions of a cycle, and before its messages.
     pub(super) fn examine_health(&mut self, has_paused: bool) {
@@ -42,7 +45,7 @@ impl Driver {
         let is_draining = self.schedule.as_ref().is_some_and(|schedule| schedule.is_draining());
         let own = if is_draining || self.shared.is_leaving() {
             Health::Leaving
-        } else if self.health.stalled_for(self.now) >= self.core.config().stall_timeout() {
+        } else if self.is_machine_stalled() {
             Health::Stalled
         } else if self.is_low_on_space() && self.has_timers() {
             Health::LowOnSpace
@@ -56,9 +59,16 @@ impl Driver {
         }
     }
 
+    pub(super) fn is_machine_stalled(&self) -> bool {
+        self.health.stalled_for(self.now) >= self.core.config().stall_timeout()
+    }
+
     /// Tells the leader of the health of this node, and declines to lead. Returns false if the core must not get the
-    /// message, because it requests a campaign.
+    /// message, because it requests a campaign or a response that would mislead.
     pub(super) fn screen_for_health(&mut self, message: &Message) -> bool {
+        if matches!(message.body(), Body::AppendEntries(_)) && self.stores_nothing() {
+            return false;
+        }
         if self.health.own == Health::Healthy {
             return true;
         }
@@ -80,6 +90,18 @@ impl Driver {
             self.decline(leader, Some(message.from_incarnation), DeclineReason::StorageStalled);
         }
         !(declines && is_request)
+    }
+
+    /// A follower that stores nothing must not keep its leader in office: that leader may reach too few other voters to commit,
+    /// while these could elect another one. Where they are no quorum, its responses at least keep reads going.
+    fn stores_nothing(&self) -> bool {
+        let own = self.shared.identity.node;
+        let time_max = self.core.config().stall_timeout().saturating_mul(STALLS_BEFORE_SILENCE);
+        self.core.is_storage_stalled()
+            && self.has_timers()
+            && self.core.membership().is_voter(own)
+            && self.core.membership().is_quorum(|it| it != own && Some(it) != self.core.leader())
+            && self.core.status().storage_waiting > time_max
     }
 
     /// Sends the leader of this term what a node responds that does not campaign.

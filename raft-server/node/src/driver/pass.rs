@@ -155,6 +155,9 @@ impl HostedDriver {
             driver.review.is_flagged = true;
             outcome = driver.guarded_cycle(now);
         }
+        if outcome.is_continue() && !driver.review.is_on {
+            driver.offer_skipped_review();
+        }
         drop(entered);
 
         pass.tasks_of_cycle = driver.threads.take_for_log();

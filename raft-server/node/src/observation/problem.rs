@@ -46,7 +46,7 @@ pub enum ProblemKind {
     LowOnSpace,
     /// Its log store makes no progress.
     DiskStalled,
-    /// It knows no leader.
+    /// It knows no leader, has not heard from it for ten election timeouts, or reaches neither it nor a quorum.
     NoLeader,
     /// It has not heard from its leader for an election timeout.
     LeaderSilent,

@@ -1,13 +1,17 @@
 //! The problems that the state of a core shows.
 
 use raft_core::{
-    Explanation, Finding, FollowerFinding, FollowerNeed, LogIndex, NodeId, Participation, Status,
+    Explanation, Finding, FollowerFinding, FollowerNeed, LeaderFinding, LogIndex, NodeId,
+    Participation, Status,
 };
 
+use super::health::Health;
 use super::problem::{Problem, ProblemKind};
 
 /// The most committed entries that a ready node has not applied.
 const APPLY_LAG_MAX: u64 = 10_000;
+/// After so many election timeouts of silence, a leader no longer counts as known.
+const SILENT_TIMEOUTS_MAX: u32 = 10;
 
 /// What only the driver knows of the problems of its node. The default has none.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +29,7 @@ pub(crate) struct CoreView<'a> {
     pub(crate) has_leader_contact: bool,
     pub(crate) is_storage_stalled: bool,
     pub(crate) is_restoring: bool,
+    pub(crate) stalls_while_leaving: bool,
     pub(crate) is_witness: bool,
     /// The voters that run on a new disk, and are not replaced yet.
     pub(crate) wiped: &'a [NodeId],
@@ -56,8 +61,19 @@ impl Vitals {
                 "requests are refused while a snapshot is restored",
             )
         });
-        let of_node =
-            [failed, stalled, admission(raft), leader(core), lag(raft), restoring, copies(core)];
+        let hangs = core
+            .stalls_while_leaving
+            .then(|| Problem::new(ProblemKind::Stalled, Health::Stalled.to_string()));
+        let of_node = [
+            failed,
+            stalled,
+            hangs,
+            admission(raft),
+            leader(core),
+            lag(raft),
+            restoring,
+            copies(core),
+        ];
         let growth = raft.settings.compaction.follower_bytes_max.saturating_sub(raft.log_bytes);
         Self {
             problems: of_node.into_iter().flatten().chain(voters(core)).collect(),
@@ -86,9 +102,17 @@ fn leader(core: &CoreView<'_>) -> Option<Problem> {
         );
         return Some(Problem::new(ProblemKind::NoLeader, text));
     };
+    // A member that never campaigns, such as a learner, never forgets its leader either.
+    let silence_max = core.raft.settings.election_timeout_min.saturating_mul(SILENT_TIMEOUTS_MAX);
+    let is_gone = core.explanation.findings.iter().any(|finding| {
+        matches!(finding, Finding::Leader(LeaderFinding::LeaderSilent { since_contact, .. }) if *since_contact > silence_max)
+    });
     (!core.has_leader_contact).then(|| {
-        let text = format!("no leader is in contact: node {leader} is silent");
-        Problem::about(leader, ProblemKind::LeaderSilent, text)
+        let text = if is_gone && core.is_storage_stalled {
+format!("no leader is in contact: this node stores nothing of node {leader} while its disk hangs")
+} else { format!("no leader is in contact: node {leader} is silent") };
+        let kind = if is_gone { ProblemKind::NoLeader } else { ProblemKind::LeaderSilent };
+        Problem::about(leader, kind, text)
     })
 }
 
@@ -163,6 +187,7 @@ mod tests {
             has_leader_contact: false,
             is_storage_stalled: true,
             is_restoring: true,
+            stalls_while_leaving: true,
             is_witness: false,
             wiped: &[NodeId(3)],
             full_copies: Some(1),
