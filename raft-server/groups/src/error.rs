@@ -90,7 +90,7 @@ pub enum GroupError {
     Salvage(#[from] BackupError),
     /// The member may have lost a vote or an acknowledged entry, so it must not run again.
     #[error(
-        "the log of group {0} is damaged on this host: destroy this member, join the group again, and replace the member"
+        "the log of group {0} is damaged on this host, whose data may be the last copy: only once another member has committed a write, destroy this member, join the group again, and replace the member"
     )]
     Damaged(GroupId),
 }

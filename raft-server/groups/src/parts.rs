@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::{GroupId, Identity, NodeId, Prng, Settings};
+use raft_core::{GroupId, Identity, Membership, NodeId, Prng, Settings};
 use raft_server_node::hosted::{SnapshotPermits, Vitals};
 use raft_server_node::{
     CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, Problem, ProblemKind,
@@ -90,6 +90,21 @@ impl Parts {
         led.is_some_and(|it| it < u64::MAX)
     }
 
+    /// Whether a peer could win an election. A transfer to any other one leaves its group without a leader for a while.
+    pub(crate) fn could_win(&self, peer: NodeId, membership: &Membership) -> bool {
+        self.watcher.with(|it| it.is_quorum_at(peer, membership, |_| true))
+    }
+
+    /// Whether a peer could also commit commands as the leader: it and a quorum that it reaches have space.
+    pub(crate) fn could_commit(&self, peer: NodeId, membership: &Membership) -> bool {
+        let mut short = self.watcher.peer_space.short_voters(membership);
+        short.extend(
+            self.scheduler.is_low_on_space.load(Ordering::Relaxed).then_some(self.identity.node),
+        );
+        !short.contains(&peer)
+            && self.watcher.with(|it| it.is_quorum_at(peer, membership, |it| !short.contains(&it)))
+    }
+
     /// The handles of the groups that are running, ascending.
     pub(crate) fn running(&self) -> Vec<NodeHandle> {
         self.registry.all().iter().filter_map(|(_, phase)| phase.handle().cloned()).collect()
@@ -139,7 +154,9 @@ impl Parts {
             Some(stopped) => vec![stopped],
             None => [
                 self.findings_of_host(&status),
-                findings_of_groups(groups, &status, self.is_recovering()),
+                findings_of_groups(groups, &status, self.is_recovering(), |it| {
+                    self.lacks_leader(it)
+                }),
                 findings_of_problems(problems),
             ]
             .concat(),
@@ -160,7 +177,7 @@ impl Parts {
             groups: groups.len(),
             running: leaders().count(),
             leading: leaders().filter(|&leader| leader == Some(self.identity.node)).count(),
-            without_leader: leaders().filter(Option::is_none).count(),
+            without_leader: groups.iter().filter(|(_, phase)| self.lacks_leader(phase)).count(),
             asleep: self.watcher.slots.asleep(),
             elections,
             elections_queued,
@@ -174,6 +191,17 @@ impl Parts {
             threads: self.machine.thread_count(),
             is_draining: self.is_draining(),
         }
+    }
+
+    /// A follower that sleeps keeps its leader while this host is cut off from all others.
+    fn lacks_leader(&self, phase: &Phase) -> bool {
+        let Some(member) = phase.handle() else { return false };
+        member.leadership().leader.is_none_or(|leader| {
+            leader != self.identity.node && !self.watcher.with(|it| it.is_connected(leader)) && {
+                let membership = member.committed_membership();
+                !self.watcher.with(|it| it.reaches_quorum(&membership))
+            }
+        })
     }
 
     fn findings_of_host(&self, status: &HostStatus) -> Vec<Finding> {
@@ -221,13 +249,12 @@ fn findings_of_groups(
     groups: &[(GroupId, Phase)],
     status: &HostStatus,
     is_recovering: bool,
+    lacks_leader: impl Fn(&Phase) -> bool,
 ) -> Vec<Finding> {
     let stopped = groups.iter().filter_map(|(group, phase)| match phase {
         Phase::Stored(reason) => Some(Finding::GroupStopped(*group, reason.clone()?)),
         Phase::Changing | Phase::Running(_) => None,
     });
-    let lacks_leader =
-        |phase: &Phase| phase.handle().is_some_and(|it| it.leadership().leader.is_none());
     let unled = groups.iter().filter(|(_, phase)| lacks_leader(phase)).take(Finding::GROUPS_MAX);
     let leaderless: Vec<_> = unled.clone().map(|&(group, _)| group).collect();
     let refused = unled.filter_map(|(group, phase)| {

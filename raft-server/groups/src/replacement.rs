@@ -173,6 +173,7 @@ fn next_leader(parts: &Parts, group: GroupId, raft: &Status) -> Option<NodeId> {
     first_voter(group, &raft.membership, |voter| {
         raft.leader != Some(voter)
             && parts.accepts_load(voter)
+            && (voter == raft.node || parts.could_win(voter, &raft.membership))
             && raft.progress.get(&voter).is_none_or(keeps_up)
     })
 }

@@ -37,6 +37,7 @@ async fn damaged_member_is_replaced_while_the_other_groups_run() {
     host.mark_fixed(group).await.unwrap();
     let failed = host.recover(|_| Ok(Text::default())).await.failed;
     assert!(matches!(failed[..], [(GroupId(0), GroupError::Damaged(_))]), "{failed:?}");
+    assert!(failed[0].1.to_string().contains("may be the last copy"));
     assert_eq!(read(&host, 1).await, "a");
     host.create(group, Start::join(), Text::default()).await.unwrap_err();
 

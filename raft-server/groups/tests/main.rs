@@ -14,6 +14,7 @@ mod machine;
 mod may_stop;
 mod memberships;
 mod operating;
+mod partial_links;
 mod shards;
 mod shared_flush;
 mod sharing;

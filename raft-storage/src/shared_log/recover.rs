@@ -173,7 +173,7 @@ impl Scan {
         let mut contents =
             Contents { groups, tombstones, damaged: BTreeMap::new(), live_bytes, batch };
         for (group, incarnation) in damaged {
-            tracing::error!(%group, "the log of a group is damaged: destroy this member, and join the group again");
+            tracing::error!(%group, "the log of a group is damaged, and its data may be the last copy: only once another member has committed a write, destroy this member, and join the group again");
             contents.stage_damage(group, incarnation);
         }
         Ok(contents)

@@ -24,7 +24,7 @@ type Stated = BTreeMap<NodeId, (SpaceLevel, u8)>;
 impl PeerSpace {
     /// The best level that the followers of some quorum have.
     pub(crate) fn of_quorum(&self, leader: NodeId, membership: &Membership) -> SpaceLevel {
-        if !self.is_any_short.load(Ordering::Relaxed) {
+        if !self.is_any_short() {
             return SpaceLevel::Ample;
         }
         let stated = lock(&self.stated);
@@ -39,6 +39,18 @@ impl PeerSpace {
         // A group without any quorum has another problem.
         let levels = [SpaceLevel::Ample, SpaceLevel::Low, SpaceLevel::Exhausted];
         levels.into_iter().find(has_quorum).unwrap_or(SpaceLevel::Ample)
+    }
+
+    pub(crate) fn is_any_short(&self) -> bool {
+        self.is_any_short.load(Ordering::Relaxed)
+    }
+
+    /// The voters that a leader cannot count on for commands.
+    pub(crate) fn short_voters(&self, membership: &Membership) -> Vec<NodeId> {
+        let enough =
+            |voter| if membership.is_witness(voter) { SpaceLevel::Low } else { SpaceLevel::Ample };
+        let stated = lock(&self.stated);
+        stated.iter().filter(|&(&peer, it)| it.0 > enough(peer)).map(|(&peer, _)| peer).collect()
     }
 
     /// Whether a peer sends beacons without its space, as only release 0.1.2 does.

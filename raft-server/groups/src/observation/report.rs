@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::{GroupId, LogIndex, NodeId};
-use raft_server_node::{Health, Leadership, NodeCounters, Problem};
+use raft_server_node::{Health, Leadership, NodeCounters, Problem, ProblemKind};
 
 use super::explanation::HostExplanation;
 use super::status::HostStatus;
@@ -85,10 +85,14 @@ impl HostReport {
         self.groups.iter().filter_map(|group| group.member.as_ref())
     }
 
-    /// How many members know no leader, without the removed members.
+    /// How many members [have no leader](ProblemKind::NoLeader), without the removed members.
     #[must_use]
     pub fn leaderless(&self) -> usize {
-        self.members().filter(|it| it.leadership.leader.is_none() && !it.is_removed).count()
+        let is_unled = |it: &MemberReport| {
+            it.leadership.leader.is_none()
+                || it.problems.iter().any(|it| it.kind == ProblemKind::NoLeader)
+        };
+        self.members().filter(|it| is_unled(it) && !it.is_removed).count()
     }
 
     /// How many groups this host leads without a connection to one of their voters.

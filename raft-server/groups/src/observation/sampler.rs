@@ -50,7 +50,12 @@ impl Sampler {
         let state = state.get_or_insert_default();
         state.sample = Sample::of(status, vitals);
         self.is_requested.store(false, Ordering::Release);
-        self.is_current.store(true, Ordering::Release);
+        // Time alone can bring a problem, and a group that sleeps has no cycles: its state machine may hang, and a new
+        // leader counts a silent member as a full copy only for a while.
+        let Sample { vitals, follower_lag_entries, apply_lag_entries, .. } = &state.sample;
+        let may_expire = *apply_lag_entries > 0
+            || vitals.full_copies() > Some(1) && *follower_lag_entries > Some(0);
+        self.is_current.store(!may_expire, Ordering::Release);
         if let Some(waiting) = state.waiting.take() {
             // The caller may have given up.
             let _ = waiting.send(());

@@ -164,7 +164,7 @@ impl Machine {
         let find = || {
             let source = self.local.table().source_of(own).map(|source| source.group);
             member(&self.local, source.ok_or_else(|| {
-                StorageFailure::of(format!("shard {own} has merged with a shard that this host lacks: destroy this member, and replace it"))
+                StorageFailure::of(format!("shard {own} has merged with a shard that this host lacks: once another member has committed a write, destroy this member, and replace it"))
             })?)
         };
         let (_, fence) = find()?;

@@ -104,6 +104,7 @@ impl Shards {
     /// # Errors
     /// When the shard is not here, `from` is no member, `to` is not [listed](crate::GroupHost::set_peers), the move is
     /// [aborted](Self::abort), or the time is over. When `to` is a member already, unless it is a learner and `from` votes.
+    /// After a timeout or a failed read, the move may go on.
     pub async fn move_member(
         &self,
         group: GroupId,
@@ -158,18 +159,26 @@ impl Shards {
     /// When the shard is not here or is the source of the merge, or the time is over.
     pub async fn abort(&self, group: GroupId, time_max: Duration) -> Result<Shard, ShardError> {
         let work = async {
+            // As the beginning of a move, the step needs no read.
+            let known =
+                self.local.table().shard(group).filter(|it| may_abort(it)).map(|it| it.since);
+            let step = known.map(|since| Step::Abort(since.index));
+            let aborted = if step.is_some() && self.take(group, step, time_max).await? {
+                known
+            } else {
+                None
+            };
             let mut shard = self.describe(group, time_max).await?;
-            if let Some(merge) = shard.frozen() {
+            if let Some(merge) = shard.frozen().filter(|_| aborted.is_none()) {
                 return Err(ShardError::Invalid(format!(
                     "shard {group} is the source of a merge: abort it at shard {}",
                     merge.target
                 )));
             }
-            let since = shard.since;
+            let since = aborted.unwrap_or(shard.since);
             while shard.since == since && shard.change.is_some() {
-                let may_abort =
-                    shard.merging().is_some() || shard.moving().is_some_and(|it| !it.is_aborted);
-                self.take(group, may_abort.then_some(Step::Abort(since.index)), time_max).await?;
+                self.take(group, may_abort(&shard).then_some(Step::Abort(since.index)), time_max)
+                    .await?;
                 shard = self.describe(group, time_max).await?;
             }
             Ok(shard)
@@ -240,6 +249,10 @@ impl Shards {
             .await
             .unwrap_or_else(|_| Err(ShardError::TimedOut(group, activity())))
     }
+}
+
+fn may_abort(shard: &Shard) -> bool {
+    shard.merging().is_some() || shard.moving().is_some_and(|it| !it.is_aborted)
 }
 
 /// A version of a shard splits at most once.

@@ -66,7 +66,8 @@ fn successor(parts: &Parts, member: &NodeHandle) -> Option<NodeId> {
         let peers = watch.peers().filter(|(_, leading)| leading.is_some_and(|it| it < u64::MAX));
         peers.map(|(peer, _)| peer).collect()
     });
-    first_voter(member.identity().group, &member.committed_membership(), |it| {
-        accepting.contains(&it)
+    let membership = member.committed_membership();
+    first_voter(member.identity().group, &membership, |it| {
+        accepting.contains(&it) && parts.could_win(it, &membership)
     })
 }

@@ -4,13 +4,17 @@ use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raft_core::RoleKind;
-use raft_server_node::{NodeThread, SnapshotOptions};
+use raft_server_node::hosted::SpaceLevel;
+use raft_server_node::{NodeHandle, NodeThread, SnapshotOptions};
 use raft_storage::MemSnapshotStore;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use super::spreading::transfer;
 use crate::parts::Parts;
 use crate::slots::Signal;
+use crate::watch::first_voter;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::host";
@@ -57,7 +61,28 @@ pub(super) async fn watch_space(parts: &Parts) -> Infallible {
         for group in unwoken.drain(unwoken.len().saturating_sub(WOKEN_MAX)..) {
             parts.watcher.slots.signal(group, Signal::Wake);
         }
+        if parts.watcher.peer_space.is_any_short() {
+            relieve_leaders(parts).await;
+        }
         was_low = is_low;
         sleep(INTERVAL).await;
     }
+}
+
+/// Transfers the groups that refuse commands because too few of the followers within reach have space, if another voter
+/// reaches enough of them. The followers without space respond, so no election would do that.
+async fn relieve_leaders(parts: &Parts) {
+    let own = parts.identity.node;
+    let successor = |leader: NodeHandle| {
+        let membership = (leader.leadership().role == RoleKind::Leader)
+            .then(|| leader.committed_membership())?;
+        let refuses = parts.watcher.peer_space.of_quorum(own, &membership) != SpaceLevel::Ample;
+        let may_lead =
+            |it| refuses && parts.accepts_load(it) && parts.could_commit(it, &membership);
+        Some((first_voter(leader.identity().group, &membership, may_lead)?, leader))
+    };
+    let blocked = Vec::from_iter(parts.running().into_iter().filter_map(successor).take(WOKEN_MAX));
+    let transfers = join_all(blocked.iter().map(|(to, leader)| transfer(leader, *to)));
+    // The next sample must not wait for a member that hangs.
+    let _ = timeout(INTERVAL, transfers).await;
 }

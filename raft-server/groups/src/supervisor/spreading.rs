@@ -86,8 +86,8 @@ impl Spreading {
         }
         let own = parts.identity.node;
         let membership = &parts.watcher.slots.get(group)?.state().membership.clone()?;
-        let first =
-            first_voter(group, membership, |it| it == own || self.connected.contains_key(&it))?;
+        let may_lead = |it| self.connected.contains_key(&it) && parts.could_commit(it, membership);
+        let first = first_voter(group, membership, |it| it == own || may_lead(it))?;
         (membership.priority(first) == membership.priority(own)).then_some(first)
     }
 }

@@ -82,6 +82,18 @@ impl Hosts {
         membership.is_quorum(|voter| voter == self.own || self.is_connected(voter))
     }
 
+    /// Whether a peer has stated connections to a quorum of the voters that count.
+    pub(super) fn is_quorum_at(
+        &self,
+        peer: NodeId,
+        membership: &Membership,
+        counts: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        self.heard(peer).is_some_and(|heard| {
+            membership.is_quorum(|it| counts(it) && (it == peer || heard.connected.contains(&it)))
+        })
+    }
+
     /// Whether this host and those that it is connected to are a quorum that has lost this leader.
     pub(super) fn has_lost(&self, leader: NodeId, membership: &Membership) -> bool {
         let lacks_leader = |heard: &Heard| !heard.connected.contains(&leader);

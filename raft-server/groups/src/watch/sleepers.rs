@@ -179,6 +179,16 @@ impl Watch {
         self.hosts.reaches_quorum(membership)
     }
 
+    /// Whether a peer has stated connections to a quorum of the voters that count.
+    pub(crate) fn is_quorum_at(
+        &self,
+        peer: NodeId,
+        membership: &Membership,
+        counts: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        self.hosts.is_quorum_at(peer, membership, counts)
+    }
+
     /// The peers, each with the number of groups that it leads if it is connected.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, Option<u64>)> {
         let leading = |peer| self.hosts.leading(peer).filter(|_| self.is_connected(peer));

@@ -4,7 +4,7 @@ mod deletion_log;
 mod lost_disks;
 mod moves;
 mod proofs;
-mod site;
+pub(crate) mod site;
 mod world;
 
 use raft_core::{Body, GroupId, MemberInfo, MembershipChange, NodeId, Payload};

@@ -43,7 +43,8 @@ pub(super) enum Clock {
     Right,
 }
 
-struct Virtual(Instant);
+/// A machine whose clock is that of the runtime, from this moment on.
+pub(crate) struct Virtual(pub(crate) Instant);
 
 impl Site {
     pub(super) async fn new(count: u64) -> Self {
