@@ -279,6 +279,7 @@ swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS se
 	$(CARGO) build --workspace --bin raft-testkit
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --world --seeds 0..$(SEEDS) $$([ $(SEEDS) -lt 2000 ] || echo --pairs)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
 

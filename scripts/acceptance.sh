@@ -32,7 +32,7 @@ all_trials=(
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
     [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=15 [etcd-deployments]=9 [etcd-live-move]=6
-    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=9 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
+    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=14 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
     [etcd-robustness]=12 [etcd-suites]=45 [witnesses]=8 [narrow-link]=5
 )
 # The time of this trial does not count towards the total.

@@ -1,6 +1,6 @@
 //! `mutant SECONDS KIND WITNESSES`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
 //! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, 4
-//! for the runs with an operator, and 5 for shards. WITNESSES is 1 for the seeds with witnesses, else 0.
+//! for the runs with an operator, 5 for shards, and 6 for the world. WITNESSES is 1 for the seeds with witnesses, else 0.
 //! Prints the seed, the events before it, the CPU time and the violated rule.
 //!
 //! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
@@ -11,7 +11,7 @@ mod controlled;
 
 use std::ops::Range;
 
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm, WorldSwarm};
 use raft_testkit::replay::{IncidentKind, Replay};
 use raft_testkit::swarm::Swarm;
 
@@ -41,7 +41,7 @@ fn main() {
 fn search() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
-    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards];
+    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards, run_world];
     let run = kinds[arguments.next().unwrap() as usize];
     let mut events = 0;
     let first = arguments.next().unwrap() * raft_testkit::WITNESS_SEEDS.start;
@@ -84,6 +84,11 @@ fn run_groups(seeds: Range<u64>) -> Searched {
 fn run_shards(seeds: Range<u64>) -> Searched {
     let (statistics, failure) = ShardSwarm::of_seeds(seeds).search();
     (statistics.count("messages"), failure.map(|failure| (failure.seed, failure.violation)))
+}
+
+fn run_world(seeds: Range<u64>) -> Searched {
+    let (statistics, failure) = WorldSwarm::of_seeds(seeds).search();
+    (statistics.count("messages"), failure.map(|failure| (failure.plan.seed(), failure.violation)))
 }
 
 fn run_with_operator(seeds: Range<u64>) -> Searched {

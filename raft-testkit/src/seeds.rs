@@ -29,6 +29,28 @@ pub fn lowest_failure(seeds: &Range<u64>, passes: impl Fn(u64) -> bool + Sync) -
     (failed != u64::MAX).then_some(failed)
 }
 
+/// Runs seeds until one fails. `run` returns the figures of a run and its failure, and `add` sums the figures. Returns
+/// that sum, and the failure with the lowest seed.
+#[cfg(feature = "nodes")]
+pub(crate) fn search<Sum: Default + Send, Figures, Failure: Send>(
+    seeds: &Range<u64>,
+    run: impl Fn(u64) -> (Figures, Option<Failure>) + Sync,
+    add: impl Fn(&mut Sum, &Figures) + Sync,
+) -> (Sum, Option<Failure>) {
+    use std::collections::BTreeMap;
+    use std::sync::{Mutex, PoisonError};
+
+    let results = Mutex::new((Sum::default(), BTreeMap::new()));
+    lowest_failure(seeds, |seed| {
+        let (figures, failure) = run(seed);
+        let (sum, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+        add(sum, &figures);
+        failure.map(|failure| failures.insert(seed, failure)).is_none()
+    });
+    let (sum, failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    (sum, failures.into_values().next())
+}
+
 /// Removes from a failing case what its failure does not need: halves first, then smaller parts, and single elements
 /// at last.
 ///

@@ -120,6 +120,22 @@ async fn leader_whose_host_passes_only_beacons_serves_no_read_and_is_replaced() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_that_reaches_nobody_counts_its_sleeping_followers_as_leaderless() {
+    let hosts = hosts_with(3, Links::QUICK).await;
+    sleep(LONG).await;
+    let leaderless =
+        async || (hosts.all[2].status().without_leader, hosts.all[2].report().await.leaderless());
+    assert_eq!(leaderless().await, (0, 0));
+    let cuts = [&hosts.network.without_messages, &hosts.network.without_notes];
+    cuts.iter().for_each(|cut| _ = cut.lock().unwrap().insert(NODES[2]));
+    sleep(LONG).await;
+    assert_eq!(leaderless().await, (3, 3));
+    cuts.iter().for_each(|cut| cut.lock().unwrap().clear());
+    sleep(LONG).await;
+    assert_eq!(leaderless().await, (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn idle_group_returns_to_its_preferred_voter() {
     let hosts = hosts_with(1, Links::QUICK).await;
     let cuts = [&hosts.network.without_messages, &hosts.network.without_notes];

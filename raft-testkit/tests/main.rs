@@ -36,3 +36,5 @@ mod swarm;
 mod trace;
 #[cfg(feature = "nodes")]
 mod whole_nodes;
+#[cfg(feature = "nodes")]
+mod world;

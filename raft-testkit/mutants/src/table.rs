@@ -33,6 +33,9 @@ pub(crate) struct Mutant {
     /// Whether it is made in a split, a merge or a move, so that shards have to run.
     #[serde(default)]
     pub(crate) in_shards: bool,
+    /// Whether it shows only during faults that last, or with orders that contradict each other, so that the world has to run.
+    #[serde(default)]
+    pub(crate) in_world: bool,
     /// Whether it is made in the life cycle of a cluster, so that an operator has to make mistakes.
     #[serde(default)]
     pub(crate) in_life_cycle: bool,

@@ -80,8 +80,17 @@ pub(crate) enum Command {
         /// Runs shards that split, merge and move.
         #[arg(long, conflicts_with_all = ["cores", "groups", "operator"])]
         shards: bool,
+        /// Draws the deployment too, and checks progress and reports during the faults.
+        #[arg(long, conflicts_with_all = ["cores", "groups", "operator", "shards"])]
+        world: bool,
+        /// Prints how often each feature has met each fault, and fails if a possible pair is missing.
+        #[arg(long, requires = "world")]
+        pairs: bool,
+        /// Looks for a shorter plan that fails in the same way, which takes up to some minutes.
+        #[arg(long, requires = "world")]
+        shrink: bool,
     },
-    /// Carries out the plan of a random run of whole nodes, which `swarm` writes for a run that fails.
+    /// Carries out the plan of a random run of whole nodes or of a world, which `swarm` writes for a run that fails.
     Repeat {
         /// The plan.
         plan: PathBuf,

@@ -17,7 +17,7 @@ use raft_testkit::trace::{diff, documents, files};
 use super::arguments::{Arguments, Command};
 use super::error::CommandError;
 use super::rendering::{OutputOptions, print_causes, render};
-use super::{output, replay};
+use super::{output, replay, world};
 
 /// Carries out the command in the arguments of the process.
 pub(crate) fn run() -> ExitCode {
@@ -41,6 +41,9 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Replay(args) => replay::run(args),
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
+        Command::Swarm { seeds, world: true, pairs, shrink, .. } => {
+            world::search(seeds, pairs, shrink)
+        }
         Command::Swarm { seeds, operator: true, .. } => swarm_with_operator(seeds),
         Command::Swarm { seeds, shards: true, .. } => swarm_of_shards(seeds),
         Command::Swarm { seeds, groups: true, .. } => swarm_of_groups(seeds),
@@ -123,7 +126,11 @@ fn repeat(
     options: OutputOptions,
 ) -> Result<ExitCode, CommandError> {
     let io = |source| CommandError::Io { path: path.to_owned(), source };
-    let plan = NodePlan::read(&mut BufReader::new(File::open(path).map_err(io)?)).map_err(io)?;
+    let text = std::fs::read_to_string(path).map_err(io)?;
+    if text.contains("\"setup\"") {
+        return world::repeat(path, &text, to.is_some());
+    }
+    let plan = NodePlan::read(&mut text.as_bytes()).map_err(io)?;
     let swarm = NodeSwarm::of_seeds(0..0);
     if let Some(format) = to {
         render(&swarm.trace(&plan), format, options)?;

@@ -6,5 +6,6 @@ mod error;
 mod output;
 mod rendering;
 mod replay;
+mod world;
 
 pub(crate) use commands::run;

@@ -1,51 +1,105 @@
-//! The log of a machine crashes its process in the middle of a write now and then, or fails.
+//! What a machine has stored.
 
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{fs, io};
 
-use raft_core::{NodeId, Persist};
+use raft_core::{GroupId, Identity, Incarnation, Prng};
+use raft_server_node::BoxError;
+use raft_storage::shared_log::HOST_GROUP;
+use raft_storage::{FileLogOptions, FileLogStore, MemLogStore, MemSnapshotStores};
+use tempfile::TempDir;
 
-use super::observers::Observers;
-use super::shared::Shared;
-use crate::simulation::{Harness, Machine};
+use super::captured_files::quick_directory;
 
-/// One write in so many crashes the process, or fails.
-const WRITES_TO_FAULT: u64 = 1_000;
+/// The incarnation of the disks that begin a run.
+pub(super) const FIRST_INCARNATION: Incarnation = Incarnation(1);
+/// So small that a log has several segments, and writes them again.
+const SMALL_SEGMENTS: FileLogOptions = FileLogOptions { segment_bytes: 8 << 10, segments_min: 2 };
 
-/// The harness of the log store of one process.
-pub(super) struct LogFaults {
-    pub(super) node: NodeId,
-    pub(super) machine: Arc<Machine>,
-    pub(super) shared: Arc<Shared>,
-    pub(super) observers: Observers,
-    /// Whether writes fail now and then.
-    pub(super) fails: bool,
+/// A single node has only group 0.
+pub(super) struct Disk {
+    /// That of the process that uses it: a node with an empty disk is another one.
+    pub(super) incarnation: Incarnation,
+    pub(super) log: MemLogStore,
+    pub(super) snapshots: MemSnapshotStores,
+    /// If it is set, the log is in these files instead.
+    pub(super) files: Option<LogFiles>,
 }
 
-impl Harness for LogFaults {
-    /// After a fault any prefix of the changes is durable.
-    fn tears_write(&self, changes: usize) -> Option<usize> {
-        if !self.fails || self.shared.faults_ended() || !self.shared.one_in(WRITES_TO_FAULT) {
-            return None;
+/// A real log, which can be damaged.
+pub(super) struct LogFiles {
+    /// The group of a single node, or that which stands for a host.
+    owner: GroupId,
+    /// `None` before the first start.
+    directory: Mutex<Option<TempDir>>,
+}
+
+impl Disk {
+    pub(super) fn empty(incarnation: Incarnation) -> Self {
+        let (log, snapshots) = Default::default();
+        Self { incarnation, log, snapshots, files: None }
+    }
+}
+
+impl LogFiles {
+    pub(super) fn new(is_of_host: bool) -> Self {
+        Self {
+            owner: if is_of_host { HOST_GROUP } else { GroupId(0) },
+            directory: Mutex::default(),
         }
-        let durable = usize::try_from(self.shared.below(changes as u64 + 1)).unwrap_or(0);
-        if matches!(self.observers, Observers::Groups(_)) && (1..changes).contains(&durable) {
-            let observed = format!("host {} keeps {durable} of {changes} parts", self.node);
-            self.shared.violate("a crash keeps all or nothing of a shared batch", &observed);
-        }
-        Some(durable)
     }
 
-    fn on_torn_write(&self) {
-        if self.shared.one_in(2) {
-            self.shared.count(|count| count.crashes_in_writes += 1);
-            self.machine.crash();
-            self.observers.with(self.node).for_each(|observer| observer.on_crashed(self.node));
+    /// Opens a copy, because a handle of the last process may still hold the lock.
+    pub(super) fn open(&self, identity: Identity) -> Result<FileLogStore, BoxError> {
+        let identity = Identity { group: self.owner, ..identity };
+        let copy = TempDir::with_prefix_in("raft-testkit-", quick_directory())?;
+        let mut directory = self.directory();
+        directory.iter().try_for_each(|last| copy_directory(last.path(), copy.path()))?;
+        Ok(FileLogStore::open(directory.insert(copy).path(), identity, SMALL_SEGMENTS)?)
+    }
+
+    /// Lets `damage` change one segment, at a place before the zeros at its end.
+    pub(super) fn damage(
+        &self,
+        prng: &mut Prng,
+        damage: impl FnOnce(&mut Vec<u8>, usize),
+    ) -> io::Result<()> {
+        let Some(segments) = self.directory().as_ref().map(|it| it.path().join("segments")) else {
+            return Ok(());
+        };
+        let segment = prng.pick(&entries(&segments)?).clone();
+        let mut bytes = fs::read(&segment)?;
+        if let Some(last) = bytes.iter().rposition(|&byte| byte != 0) {
+            // The end is where damage looks like a crash.
+            let reach = if prng.one_in(2) { last.min(100) } else { last };
+            damage(&mut bytes, last - prng.index_below(reach + 1));
+        }
+        fs::write(segment, bytes)
+    }
+
+    fn directory(&self) -> MutexGuard<'_, Option<TempDir>> {
+        self.directory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for path in entries(from)? {
+        let copy = to.join(path.file_name().unwrap_or_default());
+        if path.is_dir() {
+            copy_directory(&path, &copy)?
         } else {
-            self.shared.count(|count| count.disk_failures += 1);
+            fs::copy(&path, copy).map(drop)?
         }
     }
+    Ok(())
+}
 
-    fn on_durable(&self, changes: &[Persist]) {
-        self.observers.on_durable(self.node, changes);
-    }
+/// By name.
+fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    let mut paths = entries.collect::<io::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
 }

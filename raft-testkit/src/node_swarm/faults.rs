@@ -105,7 +105,7 @@ impl Faults {
         if let Some(handle) = self.nodes.handle(node) {
             self.shared.log(format_args!("node {node} is shut down"));
             let pauses = self.nodes.machine(node).pauses();
-            let snapshots = self.nodes.snapshots(node);
+            let snapshots = self.nodes.machines.snapshots(handle.identity());
             let ended = timeout(Operator::RESPONSE_TIME_MAX, handle.shutdown()).await;
             // A node whose process crashes or pauses meanwhile may not end.
             let is_undisturbed = self.nodes.machine(node).pauses() == pauses;
@@ -125,14 +125,8 @@ impl Faults {
     }
 
     async fn damage_snapshots(&self, node: NodeId, damage: Damage) {
-        let Some(handle) = self.nodes.handle(node) else { return };
-        // Taken before the wait: a later process may have applied less.
-        let snapshots = self.nodes.snapshots(node);
-        let applied = handle.status().await.raft.applied_index;
-        if let Some(snapshots) = snapshots.upgrade() {
-            self.shared.log(format_args!("snapshots of node {node} up to {applied}: {damage:?}"));
-            // The process restores none of these, so it has no reason to stop.
-            snapshots.damage(applied, damage);
+        if let Some(handle) = self.nodes.handle(node) {
+            self.nodes.machines.damage_snapshots(&handle, damage).await;
         }
     }
 

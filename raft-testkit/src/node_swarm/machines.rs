@@ -1,33 +1,46 @@
-//! The machines of a run, their network and the faults of both, whether they run nodes or hosts of groups.
+//! The site of a run: its machines, their disks and their network. Here processes start, crash and lose their disks,
+//! whether they are single nodes or hosts of groups.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::mem::replace;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use raft_core::NodeId;
-use raft_core::ports::ConnectionFailure;
-use raft_server_node::{NodeTask, NodeThread, SnapshotOptions};
-use raft_storage::MemLogStore;
+use raft_core::ports::{ConnectionFailure, PeerAddress};
+use raft_core::{ClusterId, GroupId, Identity, NodeId};
+use raft_server_groups::GroupHost;
+use raft_server_node::{BoxError, NodeHandle, NodeTask, SnapshotOptions};
 use tokio::time::sleep;
 
 use super::conditions::Conditions;
-use super::disk::LogFaults;
+use super::disk::{Disk, FIRST_INCARNATION};
+use super::log_faults::LogFaults;
 use super::network::Network;
 use super::observers::Observers;
-use super::plan::Fault;
+use super::open_snapshots::OpenSnapshots;
+use super::process::{Log, Ports, Process};
 use super::scheduler::poll_or_report;
 use super::settings::has_ample_space;
 use super::shared::Shared;
-use crate::simulation::{AMPLE_BYTES, Machine, Port};
-use crate::trace::record::{Liveness, RecordKind};
+use crate::simulation::{AMPLE_BYTES, Machine, Port, Snapshots};
 
 /// They are numbered from 1.
 pub(super) struct Machines {
     pub(super) shared: Arc<Shared>,
     pub(super) network: Arc<Network>,
-    observers: Observers,
-    machines: BTreeMap<NodeId, Arc<Machine>>,
+    pub(super) observers: Observers,
+    machines: BTreeMap<NodeId, (Arc<Machine>, Mutex<Place>)>,
+}
+
+/// What is on a machine.
+pub(super) struct Place {
+    pub(super) disk: Arc<Disk>,
+    pub(super) process: Option<Process>,
+    /// [`Machines::keep_running`] starts no process before this time.
+    pub(super) down_until: Duration,
+    /// Those of the latest process.
+    snapshots: Option<OpenSnapshots>,
 }
 
 impl Machines {
@@ -42,14 +55,18 @@ impl Machines {
         let (mut task, of_run): (NodeTask, _) =
             (Box::pin(Arc::clone(&network).run()), Arc::clone(shared));
         tokio::spawn(poll_fn(move |context| poll_or_report(&of_run, &mut task, context)));
-        let machine = |id| (NodeId(id), Arc::new(Machine::new(Arc::clone(shared))));
+        let machine = |id| {
+            let disk = Arc::new(Disk::empty(FIRST_INCARNATION));
+            let place = Place { disk, process: None, down_until: Duration::ZERO, snapshots: None };
+            (NodeId(id), (Arc::new(Machine::new(Arc::clone(shared))), Mutex::new(place)))
+        };
         let machines = (1..=count).map(machine).collect();
         Self { shared: Arc::clone(shared), network, observers, machines }
     }
 
     /// Sets whether the nodes on all machines have a history.
     pub(super) fn with_history(self, has_history: bool) -> Self {
-        self.machines.values().for_each(|machine| machine.set_history(has_history));
+        self.machines.values().for_each(|(machine, _)| machine.set_history(has_history));
         self
     }
 
@@ -58,19 +75,60 @@ impl Machines {
     }
 
     pub(super) fn get(&self, node: NodeId) -> &Arc<Machine> {
-        &self.machines[&node]
+        &self.machines[&node].0
     }
 
-    /// The log on the disk of a machine, for a process that starts. With `fails` some writes fail.
-    pub(super) fn open_log(
-        &self,
-        node: NodeId,
-        log: &MemLogStore,
-        fails: bool,
-    ) -> Port<MemLogStore> {
-        let (machine, shared) = (Arc::clone(self.get(node)), Arc::clone(&self.shared));
-        let faults = LogFaults { node, machine, shared, observers: self.observers.clone(), fails };
-        Port::new(&self.get(node).with(faults), Some(log.restarted()))
+    pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, Place> {
+        self.machines[&node].1.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn disk(&self, node: NodeId) -> Arc<Disk> {
+        Arc::clone(&self.place(node).disk)
+    }
+
+    pub(super) fn process(&self, node: NodeId) -> Option<Process> {
+        self.place(node).process.clone()
+    }
+
+    pub(super) fn host(&self, node: NodeId) -> Option<GroupHost> {
+        self.process(node)?.host().cloned()
+    }
+
+    /// The handle of a member while it runs.
+    pub(super) fn member(&self, node: NodeId, group: GroupId) -> Option<NodeHandle> {
+        self.process(node)?.member(group)
+    }
+
+    /// The snapshots of a member, for as long as a part of the latest process has their store.
+    pub(super) fn snapshots(&self, member: Identity) -> Weak<Snapshots> {
+        self.place(member.node).snapshots.as_ref().map(|it| it.of(member)).unwrap_or_default()
+    }
+
+    /// That of a single node on a machine, or of a host.
+    pub(super) fn identity(&self, node: NodeId) -> Identity {
+        let incarnation = self.disk(node).incarnation;
+        Identity { cluster: ClusterId(1), group: GroupId(0), node, incarnation }
+    }
+
+    /// Opens the disk for a process that starts. With `log_fails` some writes of its log fail.
+    pub(super) fn ports(&self, node: NodeId, log_fails: bool) -> Result<Ports, BoxError> {
+        let (identity, disk, machine) = (self.identity(node), self.disk(node), self.get(node));
+        let host = machine.with(LogFaults {
+            node,
+            machine: Arc::clone(machine),
+            shared: Arc::clone(&self.shared),
+            observers: self.observers.clone(),
+            fails: log_fails,
+        });
+        let log = match &disk.files {
+            Some(files) => Log::InFiles(Port::new(&host, Some(files.open(identity)?))),
+            None => Log::InMemory(Port::new(&host, Some(disk.log.restarted()))),
+        };
+        let snapshots = OpenSnapshots::new(machine, disk.snapshots.restarted());
+        self.place(node).snapshots = Some(snapshots.clone());
+        let peers = self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect();
+        let (network, machine) = (Arc::clone(&self.network), Arc::clone(machine));
+        Ok(Ports { identity, log, snapshots, network, machine, peers })
     }
 
     /// Lets a node measure the free space of its disk. Some can do so only while that has a limit.
@@ -82,136 +140,34 @@ impl Machines {
         move |it| machine.measuring(it, has_ample_space(node).then_some(AMPLE_BYTES))
     }
 
+    /// Starts a program on a machine whenever none runs, for as long as the run lasts.
+    pub(super) async fn keep_running(&self, node: NodeId, program: impl Fn() -> NodeTask) {
+        let machine = self.get(node);
+        loop {
+            if machine.is_down() && self.shared.elapsed() >= self.place(node).down_until {
+                self.crash(node);
+                machine.start().await;
+                self.shared.log(format_args!("host {node} starts"));
+                machine.spawn(program());
+            }
+            sleep(self.shared.millis(10..300)).await;
+        }
+    }
+
     /// Kills the process on a machine.
     pub(super) fn crash(&self, node: NodeId) {
         self.get(node).crash();
         self.observers.with(node).for_each(|observer| observer.on_crashed(node));
         self.network.leave(node, ConnectionFailure::PortClosed);
+        let process = self.place(node).process.take();
+        drop(process);
     }
 
-    /// From now on the network is good, and the clocks have the right rate.
-    pub(super) fn repair(&self) {
-        self.network.set_conditions(Conditions::GOOD);
-        self.machines.values().for_each(|machine| machine.change_clock(Duration::ZERO, 100));
+    /// Kills the process on a machine, and gives that another disk. Returns the earlier one.
+    pub(super) fn exchange(&self, node: NodeId, disk: Arc<Disk>) -> Arc<Disk> {
+        self.crash(node);
+        let mut place = self.place(node);
+        place.down_until = Duration::ZERO;
+        replace(&mut place.disk, disk)
     }
-
-    /// Causes a fault of a machine or of the network, and returns when it has ended. Returns any other fault at once:
-    /// it concerns the program on the machine.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller decides on the others")]
-    pub(super) async fn cause(&self, node: NodeId, fault: Fault) -> Option<Fault> {
-        self.shared.log(format_args!("node {node}: {fault:?}"));
-        let (machine, time) = (self.get(node), Duration::from_millis);
-        match fault {
-            Fault::Pause { millis } => self.pause(node, time(millis)).await,
-            Fault::SlowDisk { work_millis_max, millis } => {
-                self.shared.count(|count| count.slow_disks += 1);
-                lasting(millis, |is_on| {
-                    machine.set_work_millis_max(if is_on { work_millis_max } else { 2 })
-                })
-                .await;
-            }
-            Fault::HangDisk { millis } => self.hang(node, NodeThread::Log, time(millis)).await,
-            Fault::HangMachine { millis } => self.hang(node, NodeThread::Apply, time(millis)).await,
-            Fault::SlowMachine { work_millis_min, millis } => {
-                slow_down(machine, NodeThread::Apply, time(work_millis_min), time(millis)).await;
-            }
-            Fault::SlowSnapshotStore { work_millis_min, millis } => {
-                slow_down(machine, NodeThread::Snapshot, time(work_millis_min), time(millis)).await;
-            }
-            Fault::FailNext { call, millis } => {
-                machine.faults().failing.push(call);
-                sleep(time(millis)).await;
-                machine.faults().failing.retain(|&failing| failing != call);
-            }
-            Fault::FullDisk { free_bytes, millis } => {
-                self.observers.with(node).for_each(|it| it.on_little_space(node, free_bytes));
-                lasting(millis, |is_on| machine.faults().free_bytes = is_on.then_some(free_bytes))
-                    .await;
-            }
-            Fault::ReportAgain { millis } => {
-                lasting(millis, |is_on| machine.faults().repeats_reports = is_on).await
-            }
-            Fault::Clock { jump_millis, percent } => {
-                self.shared.count(|count| count.clock_changes += 1);
-                machine.change_clock(time(jump_millis), percent);
-            }
-            Fault::Cut { to, both_directions, millis } => {
-                self.cut(node, &to, both_directions, millis).await
-            }
-            Fault::HoldBack { to, millis } => {
-                self.shared.count(|count| count.held_links += to.len() as u64);
-                to.iter().for_each(|&other| self.network.hold_back(node, other, time(millis)));
-                sleep(time(millis)).await;
-            }
-            Fault::Network { conditions } => self.network.set_conditions(conditions),
-            Fault::LateOffers { millis } => self.late_offers(node, time(millis)).await,
-            Fault::CorruptTransfers { millis } => {
-                self.network.corrupt_transfers(node, time(millis));
-                sleep(time(millis)).await;
-            }
-            other => return Some(other),
-        }
-        None
-    }
-
-    pub(super) async fn cut(
-        &self,
-        node: NodeId,
-        to: &[NodeId],
-        both_directions: bool,
-        millis: u64,
-    ) {
-        let mut cuts: Vec<_> = to.iter().map(|&other| (node, other)).collect();
-        if both_directions {
-            cuts.extend(to.iter().map(|&other| (other, node)));
-        }
-        self.shared.log(format_args!("cut: {cuts:?}"));
-        self.shared.count(|count| count.cuts += cuts.len() as u64);
-        cuts.iter().for_each(|&(from, to)| self.network.cut(from, to));
-        sleep(Duration::from_millis(millis)).await;
-        self.shared.log(format_args!("connected again: {cuts:?}"));
-        cuts.iter().for_each(|&(from, to)| self.network.heal(from, to));
-    }
-
-    async fn pause(&self, node: NodeId, time: Duration) {
-        self.shared.count(|count| count.pauses += 1);
-        self.get(node).pause();
-        let observers = || self.observers.with(node);
-        observers().for_each(|it| it.on_liveness(node, Liveness::Blocked, RecordKind::Blocked));
-        sleep(time).await;
-        self.shared.log(format_args!("node {node} continues"));
-        self.get(node).resume();
-        observers().for_each(|it| it.on_liveness(node, Liveness::Up, RecordKind::Unblocked));
-    }
-
-    async fn hang(&self, node: NodeId, thread: NodeThread, time: Duration) {
-        self.shared.count(|count| match thread {
-            NodeThread::Log => count.hung_disks += 1,
-            NodeThread::Apply => count.hung_machines += 1,
-            NodeThread::Read | NodeThread::Snapshot => {}
-        });
-        self.get(node).hang(thread, time);
-        sleep(time).await;
-    }
-
-    async fn late_offers(&self, node: NodeId, time: Duration) {
-        let until = self.shared.elapsed() + time;
-        while self.shared.elapsed() < until {
-            self.network.deliver_late_offers(node);
-            sleep(self.shared.millis(50..500)).await;
-        }
-    }
-}
-
-/// Turns a fault on, and off after so many milliseconds.
-async fn lasting(millis: u64, set: impl Fn(bool)) {
-    set(true);
-    sleep(Duration::from_millis(millis)).await;
-    set(false);
-}
-
-async fn slow_down(machine: &Machine, thread: NodeThread, takes: Duration, time: Duration) {
-    machine.slow_down(thread, takes, time);
-    // The fault ends with the last slow call.
-    sleep(time + takes).await;
 }

@@ -76,6 +76,7 @@
 //! `raft-testkit repeat FILE.plan` repeats the run, and renders it in every format of [`trace`](crate::trace).
 //!
 //! [`GroupSwarm`] does the same for hosts of many groups. [`OperatorSwarm`] runs both with an operator who makes mistakes.
+//! [`WorldSwarm`] draws the deployment too, has faults that never end, and checks progress and reports meanwhile.
 //!
 //! # Runs of your own
 //!
@@ -97,8 +98,10 @@ mod handle_records;
 mod inputs;
 mod journal;
 mod life_cycle;
+mod log_faults;
 #[cfg(feature = "quic")]
 mod lossy_udp;
+mod machine_faults;
 mod machines;
 mod members;
 mod membership_records;
@@ -108,9 +111,11 @@ mod nodes;
 mod observed;
 mod observer;
 mod observers;
+mod open_snapshots;
 mod operator;
 mod plan;
 mod planned_change;
+mod process;
 mod program;
 mod promotion_records;
 mod removal;
@@ -130,9 +135,10 @@ mod snapshot_records;
 mod statistics;
 mod wire_records;
 mod workload;
+mod world;
 
 pub use self::conditions::Conditions;
-pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm, ShardSwarm};
+pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm};
 pub use self::inputs::NodeInputs;
 pub use self::life_cycle::{OperatorFailure, OperatorStatistics, OperatorSwarm};
 #[cfg(feature = "quic")]
@@ -143,4 +149,7 @@ pub use self::runner::{NodeFailure, NodeSwarm};
 pub use self::shared::Shared;
 pub use self::statistics::NodeStatistics;
 pub use self::workload::{Reader, Workload};
+pub use self::world::{
+    Deployment, ShardSwarm, WorldFailure, WorldPlan, WorldStatistics, WorldSwarm,
+};
 pub use crate::simulation::Machine;

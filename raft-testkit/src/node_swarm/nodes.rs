@@ -1,27 +1,24 @@
-//! The nodes of a run: their machines, what is on their disks, and the processes that run.
+//! The single nodes of a run, which start when the run says so.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_core::ports::{BootstrapFingerprint, StorageFailure};
-use raft_core::{
-    ClusterId, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
-};
-use raft_server_node::{Leadership, NodeBuilder, NodeHandle, SnapshotOptions, StopReason};
-use raft_storage::{MemLogStore, MemSnapshotStore};
-use tokio::sync::watch;
+use raft_core::{GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind};
+use raft_server_node::{BoxError, Leadership, NodeBuilder, NodeHandle, StopReason};
+use tokio::sync::{Mutex, watch};
 
+use super::disk::{Disk, FIRST_INCARNATION};
 use super::machines::Machines;
 use super::members::Members;
 use super::observer::Observer;
+use super::process::Process;
 use super::program::Program;
 use super::shared::Shared;
 use super::workload::Workload;
-use crate::simulation::{Machine, Snapshots, is_simulated};
-
-/// The incarnation of the nodes that begin a run.
-const FIRST_INCARNATION: Incarnation = Incarnation(1);
+use crate::simulation::{Machine, is_simulated};
 
 /// The nodes of a run.
 pub(super) struct Nodes {
@@ -29,67 +26,32 @@ pub(super) struct Nodes {
     pub(super) machines: Machines,
     program: Arc<dyn Program>,
     log_faults: bool,
-    places: BTreeMap<NodeId, Place>,
-}
-
-/// The place of a node, which outlives its processes.
-struct Place {
-    /// Held while a process starts: there is one at a time.
-    disks: tokio::sync::Mutex<Disks>,
-    process: Mutex<Process>,
-}
-
-/// What a node has stored.
-struct Disks {
-    /// That of the node that uses them: a node with empty disks is another one.
-    incarnation: Incarnation,
-    log: MemLogStore,
-    snapshots: MemSnapshotStore,
-}
-
-impl Disks {
-    fn empty(incarnation: Incarnation) -> Self {
-        Self { incarnation, log: MemLogStore::new(), snapshots: MemSnapshotStore::new() }
-    }
+    starts: BTreeMap<NodeId, Starts>,
 }
 
 #[derive(Default)]
-struct Process {
-    /// How often the node was started.
-    starts: u64,
-    /// The process that runs, if one does.
-    running: Option<NodeHandle>,
-    /// Those of the process that was started last.
-    snapshots: Weak<Snapshots>,
+struct Starts {
+    /// Held while a process starts: there is one at a time.
+    turn: Mutex<()>,
+    count: AtomicU64,
 }
 
 impl Nodes {
     /// With `log_faults` some writes to the logs fail.
     pub(super) fn new(machines: Machines, program: Arc<dyn Program>, log_faults: bool) -> Self {
-        let place = |id| {
-            let place = Place {
-                disks: tokio::sync::Mutex::new(Disks::empty(FIRST_INCARNATION)),
-                process: Mutex::default(),
-            };
-            (id, place)
-        };
-        let places = machines.ids().into_iter().map(place).collect();
-        Self { shared: Arc::clone(&machines.shared), machines, program, log_faults, places }
+        let starts = machines.ids().into_iter().map(|id| (id, Starts::default())).collect();
+        Self { shared: Arc::clone(&machines.shared), machines, program, log_faults, starts }
     }
 
     /// One of the nodes.
     pub(super) fn any(&self) -> NodeId {
-        NodeId(1 + self.shared.below(self.places.len() as u64))
+        NodeId(1 + self.shared.below(self.starts.len() as u64))
     }
 
-    /// The incarnation of the node that uses the disks of this place.
+    /// The incarnation of the node that uses the disk of this machine.
     pub(super) async fn incarnation(&self, node: NodeId) -> Incarnation {
-        self.places[&node].disks.lock().await.incarnation
-    }
-
-    /// The snapshots of the latest process of a node, for as long as a part of that process has its store.
-    pub(super) fn snapshots(&self, node: NodeId) -> Weak<Snapshots> {
-        Weak::clone(&self.process(node).snapshots)
+        let _turn = self.starts[&node].turn.lock().await;
+        self.machines.disk(node).incarnation
     }
 
     /// Starts the process of every node that does not run.
@@ -101,40 +63,17 @@ impl Nodes {
 
     /// Starts the process of a node, unless one runs.
     pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
-        let disks = self.places[&node].disks.lock().await;
-        if self.process(node).running.is_some() {
+        let _turn = self.starts[&node].turn.lock().await;
+        if self.handle(node).is_some() {
             return;
         }
-        let (network, machine) =
-            (Arc::clone(&self.machines.network), Arc::clone(self.machines.get(node)));
-        machine.start().await;
-        let identity = (node, disks.incarnation);
-        let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), disks.incarnation);
-        let builder = match self
-            .program
-            .builder(Identity { cluster, group, node, incarnation }, &machine)
-        {
-            Ok(builder) => self.with_beginning(builder, incarnation),
+        self.machines.get(node).start().await;
+        let builder = match self.builder(self.machines.identity(node)) {
+            Ok(builder) => builder,
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
         };
-        let shared = Arc::clone(&self.shared);
-        // This process finds no damage: it may need a snapshot to start.
-        let store = Snapshots::new(&machine, Arc::new(disks.snapshots.restarted()));
-        let snapshots = Arc::downgrade(&store);
-        let started = builder
-            // A clock may run at half the rate, and clients wait for 5 seconds.
-            .response_time_max(Duration::from_secs(2))
-            .shutdown_time_max(Duration::from_secs(1))
-            .store(self.machines.open_log(node, &disks.log, self.log_faults))
-            .snapshots(self.machines.measuring(node)(SnapshotOptions::shared(store)))
-            .connect(move |inbox| {
-                check_fingerprint(&shared, identity, inbox.bootstrap_fingerprint());
-                Ok(network.join(identity, machine, inbox))
-            })
-            .start()
-            .await;
-        match started {
-            Ok(handle) => self.on_started(node, handle, snapshots),
+        match builder.start().await {
+            Ok(handle) => self.on_started(node, handle),
             Err(_) if !self.shared.faults_ended() => {
                 self.shared.log(format_args!("node {node} fails at its start"));
             }
@@ -144,24 +83,30 @@ impl Nodes {
         }
     }
 
-    fn with_beginning(&self, builder: NodeBuilder, incarnation: Incarnation) -> NodeBuilder {
-        let membership = bootstrap_membership(self.places.len() as u64);
-        match self.program.first_state() {
+    fn builder(&self, identity: Identity) -> Result<NodeBuilder, BoxError> {
+        let (node, shared) = (identity.node, Arc::clone(&self.shared));
+        let builder = self
+            .program
+            .builder(identity, self.machines.get(node))?
+            // A clock may run at half the rate, and clients wait for 5 seconds.
+            .response_time_max(Duration::from_secs(2))
+            .shutdown_time_max(Duration::from_secs(1));
+        let membership = bootstrap_membership(self.starts.len() as u64);
+        let builder = match self.program.first_state() {
             Some(state) => builder.bootstrap_from(membership, |_| Ok(Box::new(state))),
-            None if incarnation == FIRST_INCARNATION => builder.bootstrap(membership),
+            None if identity.incarnation == FIRST_INCARNATION => builder.bootstrap(membership),
             None => builder,
-        }
+        };
+        let ports = self.machines.ports(node, self.log_faults)?;
+        Ok(ports.of_node(builder, self.machines.measuring(node), move |inbox| {
+            check_fingerprint(&shared, identity, inbox.bootstrap_fingerprint());
+        })?)
     }
 
-    fn on_started(self: &Arc<Self>, node: NodeId, handle: NodeHandle, snapshots: Weak<Snapshots>) {
+    fn on_started(self: &Arc<Self>, node: NodeId, handle: NodeHandle) {
         self.shared.log(format_args!("node {node} starts"));
-        let start = {
-            let mut process = self.process(node);
-            process.starts += 1;
-            process.running = Some(handle.clone());
-            process.snapshots = snapshots;
-            process.starts
-        };
+        let start = self.starts[&node].count.fetch_add(1, Ordering::Relaxed) + 1;
+        self.machines.place(node).process = Some(Process::Node(handle.clone()));
         self.program.on_started(self.machines.get(node), &handle);
         tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
         tokio::spawn(Arc::clone(self).watch(node, start, handle));
@@ -171,21 +116,21 @@ impl Nodes {
     pub(super) fn crash(&self, node: NodeId) {
         self.shared.log(format_args!("node {node} crashes"));
         self.machines.crash(node);
-        drop(self.process(node).running.take());
     }
 
     /// Kills the process of a node, which loses all that it has stored. Returns the incarnation of the node
     /// that starts in its place.
     pub(super) async fn wipe(&self, node: NodeId) -> Incarnation {
-        let mut disks = self.places[&node].disks.lock().await;
-        self.crash(node);
-        *disks = Disks::empty(Incarnation(disks.incarnation.0 + 1));
+        let _turn = self.starts[&node].turn.lock().await;
+        let incarnation = Incarnation(self.machines.disk(node).incarnation.0 + 1);
+        self.shared.log(format_args!("node {node} crashes"));
+        self.machines.exchange(node, Arc::new(Disk::empty(incarnation)));
         self.shared.records(|all| {
             all.latecomers.insert(node);
             all.durable.remove(&node);
         });
-        self.observer().on_wiped(node, disks.incarnation);
-        disks.incarnation
+        self.observer().on_wiped(node, incarnation);
+        incarnation
     }
 
     /// Waits until a process ends, and removes it. Only a disk that fails may end one.
@@ -203,14 +148,9 @@ impl Nodes {
                 self.shared.violate("only faults stop nodes", &observed);
             }
         }
-        let mut process = self.process(node);
-        if process.starts == start {
-            process.running = None;
+        if self.starts[&node].count.load(Ordering::Relaxed) == start {
+            self.machines.place(node).process = None;
         }
-    }
-
-    fn process(&self, node: NodeId) -> MutexGuard<'_, Process> {
-        self.places[&node].process.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -220,7 +160,7 @@ impl Members for Nodes {
     }
 
     fn handle(&self, node: NodeId) -> Option<NodeHandle> {
-        self.process(node).running.clone()
+        self.machines.member(node, GroupId(0))
     }
 
     fn machine(&self, node: NodeId) -> &Machine {
@@ -240,7 +180,7 @@ impl Members for Nodes {
 /// process that states another one.
 fn check_fingerprint(
     shared: &Shared,
-    (node, incarnation): (NodeId, Incarnation),
+    Identity { node, incarnation, .. }: Identity,
     stated: Option<BootstrapFingerprint>,
 ) {
     let first = shared.records(|all| {

@@ -10,6 +10,8 @@ use super::observer::Observer;
 /// Passes what happens on a machine to the groups that it concerns.
 #[derive(Clone)]
 pub(super) enum Observers {
+    /// Single nodes whose steps are not checked.
+    None,
     /// That of single nodes.
     One(Arc<Observer>),
     /// By group, from 0.
@@ -41,6 +43,7 @@ impl Observers {
 
     fn all(&self) -> &[Arc<Observer>] {
         match self {
+            Self::None => &[],
             Self::One(observer) => std::slice::from_ref(observer),
             Self::Groups(observers) => observers,
         }

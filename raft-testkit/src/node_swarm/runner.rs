@@ -1,12 +1,11 @@
 //! Runs many seeds.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use super::disk_journal::workload_of;
 use super::plan::NodePlan;
@@ -14,7 +13,7 @@ use super::run::{self, Outcome};
 use super::shrink::shrink;
 use super::statistics::NodeStatistics;
 use super::workload::Workload;
-use crate::seeds::lowest_failure;
+use crate::seeds;
 use crate::trace::files;
 use crate::trace::record::Trace;
 
@@ -78,19 +77,13 @@ impl NodeSwarm {
     /// failed.
     #[must_use]
     pub fn search(&self) -> (NodeStatistics, Option<NodeFailure>) {
-        let results = Mutex::new((NodeStatistics::default(), BTreeMap::new()));
-        let failed = lowest_failure(&self.seeds, |seed| {
+        let run = |seed| {
             let plan = NodePlan::of_seed(seed);
             let Outcome { statistics, violation, events, trace, .. } =
                 run::run(&plan, (self.workload)(plan.seed), false);
-            let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
-            total.merge(&statistics);
-            let Some(violation) = violation else { return true };
-            failures.insert(seed, NodeFailure { plan, violation, events, trace });
-            false
-        });
-        let (total, mut failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let failure = failed.and_then(|seed| failures.remove(&seed));
+            (statistics, violation.map(|violation| NodeFailure { plan, violation, events, trace }))
+        };
+        let (total, failure) = seeds::search(&self.seeds, run, NodeStatistics::merge);
         (total, failure.map(|failure| self.with_trace(failure)))
     }
 

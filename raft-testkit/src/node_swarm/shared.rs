@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::io::{self, Write};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::{LogId, LogIndex, NodeId, Prng, Timestamp};
@@ -15,6 +16,8 @@ use super::statistics::NodeStatistics;
 
 /// How many of the last events a failure shows.
 const EVENTS_SHOWN: usize = 60;
+static PRINTS_EVENTS: LazyLock<bool> =
+    LazyLock::new(|| std::env::var_os("RAFT_PRINT_EVENTS").is_some());
 
 /// Shared by the parts of one run. All of them run on one thread.
 #[derive(Debug)]
@@ -110,9 +113,13 @@ impl Shared {
         self.state().statistics
     }
 
-    /// Adds a line to the log of events.
+    /// Adds a line to the log of events. With the variable `RAFT_PRINT_EVENTS`, it also goes to standard error.
     pub fn log(&self, event: fmt::Arguments<'_>) {
         let line = format!("{:>9.3} s  {event}", self.elapsed().as_secs_f64());
+        if *PRINTS_EVENTS {
+            // The run does not depend on its output.
+            let _ = writeln!(io::stderr(), "{line}");
+        }
         let mut state = self.state();
         line.hash(&mut state.digest);
         if state.events.len() == EVENTS_SHOWN {
@@ -131,6 +138,11 @@ impl Shared {
     pub fn end_faults(&self) {
         self.log(format_args!("the faults have ended"));
         self.state().faults_ended = true;
+    }
+
+    /// Undoes [`Shared::end_faults`].
+    pub(super) fn begin_faults(&self) {
+        self.state().faults_ended = false;
     }
 
     /// Whether [`Shared::end_faults`] was called.

@@ -152,6 +152,10 @@ impl SimulatedHost for Host {
         self.machine.has_history()
     }
 
+    fn review_skipped(&self, review: &mut dyn FnMut()) {
+        self.machine.run_skipped_review(review);
+    }
+
     fn spawn(&self, task: NodeTask) {
         self.machine.spawn(task);
     }
@@ -161,6 +165,7 @@ impl SimulatedHost for Host {
     }
 
     fn core_stepped(&self, input: &Input, effects: &[Effect], core: &Node) {
+        self.machine.on_work(|| format!("steps its core with {input:?}"));
         if matches!(input, Input::Persisted(_)) && self.machine.faults().repeats_reports {
             self.report().get_or_insert_with(|| input.clone());
         }

@@ -59,6 +59,18 @@ struct State {
     /// How long work on the disk takes at most, in milliseconds.
     work_millis_max: u64,
     threads: BTreeMap<NodeThread, Pace>,
+    skipped_reviews: SkippedReviews,
+}
+
+/// What happens to the reviews that the driver of a group skips.
+#[derive(Debug, Default)]
+enum SkippedReviews {
+    #[default]
+    Ignored,
+    Checked,
+    Running,
+    /// One of them has done this.
+    Needed(String),
 }
 
 /// When a thread does its work. Times are those of the run.
@@ -154,6 +166,32 @@ impl Machine {
         paused.into_iter().flatten().for_each(Waker::wake);
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        self.state().paused.is_some()
+    }
+
+    /// Ends every fault. A call that hangs or is slow still takes its time.
+    pub(crate) fn heal(&self) {
+        let mut faults = self.faults();
+        (faults.failing, faults.free_bytes, faults.repeats_reports) = (Vec::new(), None, false);
+        drop(faults);
+        for pace in self.state().threads.values_mut() {
+            (pace.hangs_until, pace.slow_until) = (Timestamp(0), Timestamp(0));
+        }
+        self.set_work_millis_max(2);
+        self.change_clock(Duration::ZERO, 100);
+        self.resume();
+    }
+
+    /// The threads that hang or are slow now stay so for this time.
+    pub(crate) fn prolong_faults(&self, time: Duration) {
+        let now = self.scheduler.now();
+        for pace in self.state().threads.values_mut() {
+            let lasting = [&mut pace.hangs_until, &mut pace.slow_until];
+            lasting.into_iter().filter(|it| now < **it).for_each(|it| *it = now.after(time));
+        }
+    }
+
     /// How often a pause of the process began or ended.
     pub(crate) fn pauses(&self) -> u64 {
         self.state().pauses
@@ -176,6 +214,38 @@ impl Machine {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Reviews that a driver skips.
+impl Machine {
+    /// From now on they run all the same.
+    pub(crate) fn check_skipped_reviews(&self) {
+        self.state().skipped_reviews = SkippedReviews::Checked;
+    }
+
+    /// What the first of them has done that did anything.
+    pub(crate) fn skipped_work(&self) -> Option<String> {
+        let SkippedReviews::Needed(work) = &self.state().skipped_reviews else { return None };
+        Some(work.clone())
+    }
+
+    /// A node on this machine steps its core or calls its transport.
+    pub(crate) fn on_work(&self, describe: impl FnOnce() -> String) {
+        let reviews = &mut self.state().skipped_reviews;
+        if let SkippedReviews::Running = reviews {
+            *reviews = SkippedReviews::Needed(describe());
+        }
+    }
+
+    pub(super) fn run_skipped_review(&self, review: &mut dyn FnMut()) {
+        if matches!(self.state().skipped_reviews, SkippedReviews::Checked) {
+            self.state().skipped_reviews = SkippedReviews::Running;
+            review();
+            if self.skipped_work().is_none() {
+                self.check_skipped_reviews();
+            }
+        }
     }
 }
 

@@ -10,8 +10,10 @@ use raft_core::ports::{
 use raft_core::{LogIndex, Message, NodeId};
 
 /// A call of [`Transport`].
+#[derive(Debug)]
 pub(crate) enum TransportCall {
     Send(Message),
+    SendUrgent(Message),
     SendToHost(NodeId, Bytes),
     SetPeers(Vec<PeerAddress>, MembershipVersions),
     SendSnapshot(SnapshotTransfer),
@@ -26,6 +28,10 @@ pub(crate) struct SimulatedTransport<F>(pub(crate) F, pub(crate) Duration);
 impl<F: Fn(TransportCall) -> bool + Send + Sync + 'static> Transport for SimulatedTransport<F> {
     fn send(&self, message: Message) {
         self.0(TransportCall::Send(message));
+    }
+
+    fn send_urgent(&self, message: Message) {
+        self.0(TransportCall::SendUrgent(message));
     }
 
     fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {

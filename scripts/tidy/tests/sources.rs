@@ -37,6 +37,7 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/groups/tests/cluster.rs",
         "polls the status of hosts; the pause only frees the core",
     ),
+    ("raft-server/groups/tests/partial_links.rs", "its time is virtual"),
     ("raft-server/groups/tests/shards/lost_disks.rs", "its time is virtual"),
     ("raft-server/groups/tests/shards/proofs.rs", "its time is virtual"),
     ("raft-server/groups/tests/shards/site.rs", "its time is virtual"),

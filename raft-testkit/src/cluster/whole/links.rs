@@ -14,7 +14,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub(super) fn on_transport_call(&mut self, at: usize, call: TransportCall) {
         let (from, cause) = (self.nodes[at].id, self.last_step(at));
         match call {
-            TransportCall::Send(message) => self.send_whole(message, cause),
+            TransportCall::Send(message) | TransportCall::SendUrgent(message) => {
+                self.send_whole(message, cause)
+            }
             TransportCall::SendToHost(to, payload) => {
                 self.whole_mut().host_messages.push_back((from, to, payload));
             }

@@ -132,8 +132,8 @@ pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
             true
         }
         _ => {
-            hosts.crash(lost);
-            hosts.place(lost).down_until = Duration::MAX;
+            hosts.machines.crash(lost);
+            hosts.machines.place(lost).down_until = Duration::MAX;
             true
         }
     };
@@ -152,7 +152,7 @@ pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
         hosts.groups.iter().all(is_led)
     })
     .await;
-    hosts.place(lost).down_until = Duration::ZERO;
+    hosts.machines.place(lost).down_until = Duration::ZERO;
     group.state().unopened = None;
     while hosts.machine(lost).hangs() {
         sleep(hosts.setup.election_timeout).await;

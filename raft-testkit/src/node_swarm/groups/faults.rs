@@ -119,10 +119,10 @@ impl Target {
         let Some(fault) = hosts.machines.cause(node, fault).await else { return };
         if let Fault::Crash { down_millis } | Fault::ShutDown { down_millis } = fault {
             let down = Duration::from_millis(down_millis);
-            hosts.place(node).down_until = hosts.world.elapsed() + down;
+            hosts.machines.place(node).down_until = hosts.world.elapsed() + down;
             if let Fault::Crash { .. } = fault {
                 self.log("crashes");
-                hosts.crash(node);
+                hosts.machines.crash(node);
             } else if let Some(host) = hosts.host(node) {
                 self.log("shutdowns");
                 host.shutdown().await;
@@ -151,13 +151,7 @@ impl Target {
         } else {
             let damage =
                 if let Fault::DeleteSnapshots = fault { Damage::Deleted } else { Damage::Corrupt };
-            // Taken before the wait: a later node may have applied less.
-            let (of, member) =
-                (self.hosts.place(self.node).open_snapshots.clone(), handle.identity());
-            let snapshots =
-                of.and_then(|it| it.open().get(&(member.group, member.incarnation)).cloned());
-            let applied = handle.status().await.raft.applied_index;
-            snapshots.into_iter().for_each(|snapshots| snapshots.damage(applied, damage));
+            self.hosts.machines.damage_snapshots(handle, damage).await;
         }
     }
 
@@ -181,7 +175,7 @@ impl Target {
         }
         self.log("destroyed members");
         group.state().destroyed.insert(*node, identity.incarnation);
-        let stored = hosts.place(*node).snapshots.list().unwrap_or_default();
+        let stored = hosts.machines.disk(*node).snapshots.list().unwrap_or_default();
         if stored.contains(&(group.id, identity.incarnation)) {
             group.shared.violate("a destroyed member leaves nothing behind", "it has snapshots");
         }
@@ -213,7 +207,7 @@ impl Target {
             }
         }
         self.log("restarts with tombstones");
-        hosts.crash(*node);
+        hosts.machines.crash(*node);
         group.state().unopened = None;
     }
 

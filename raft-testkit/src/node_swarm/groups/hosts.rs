@@ -1,35 +1,32 @@
 //! The hosts of a run, and the program that runs on each.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_core::ports::PeerAddress;
-use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
+use raft_core::{GroupId, Identity, Incarnation, NodeId};
 use raft_server_groups::{GroupError, GroupHost, GroupHostBuilder, HostEvent, HostEvents, Start};
-use raft_server_node::{NodeHandle, SimulatedHost, StopReason};
-use raft_storage::{MemLogStore, MemSnapshotStores};
+use raft_server_node::{BoxError, NodeHandle, SimulatedHost, StopReason};
 use tokio::time::sleep;
 
 use super::full_disks::DiskSpace;
 use super::group::Group;
 use super::setup::Setup;
 use super::simulation::Member;
-use super::snapshots::HostSnapshots;
 use super::statistics::GroupStatistics;
 use crate::node_swarm::clients::Client;
 use crate::node_swarm::conditions::Conditions;
+use crate::node_swarm::disk::{Disk, FIRST_INCARNATION};
 use crate::node_swarm::machines::Machines;
 use crate::node_swarm::members::Members;
 use crate::node_swarm::observer::Observer;
 use crate::node_swarm::observers::Observers;
+use crate::node_swarm::process::Process;
 use crate::node_swarm::replayed;
 use crate::node_swarm::settings::has_history;
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
 use crate::simulation::{Machine, is_simulated};
 
-const FIRST_INCARNATION: Incarnation = Incarnation(1);
 /// By how much that of a new disk is later: more than a group is created on one.
 const INCARNATIONS_OF_A_DISK: u64 = 1_000;
 
@@ -40,20 +37,7 @@ pub(super) struct Hosts {
     pub(super) groups: Vec<Arc<Group>>,
     pub(super) machines: Machines,
     pub(super) disks: BTreeMap<NodeId, DiskSpace>,
-    places: BTreeMap<NodeId, Mutex<Place>>,
     pub(super) statistics: Mutex<GroupStatistics>,
-}
-
-/// The place of a host, which outlives its processes.
-pub(super) struct Place {
-    incarnation: Incarnation,
-    log: MemLogStore,
-    pub(super) snapshots: MemSnapshotStores,
-    running: Option<GroupHost>,
-    /// The snapshots as the latest process finds them.
-    pub(super) open_snapshots: Option<HostSnapshots>,
-    /// No process starts before this time.
-    pub(super) down_until: Duration,
 }
 
 /// One group as its clients reach it.
@@ -67,7 +51,6 @@ impl Hosts {
         let observers =
             Observers::Groups(groups.iter().map(|it| Arc::clone(&it.observer)).collect());
         let conditions = world.random(Conditions::random);
-        let place = |id| (NodeId(id), Mutex::new(Place::empty(FIRST_INCARNATION)));
         Self {
             world: Arc::clone(world),
             setup,
@@ -75,7 +58,6 @@ impl Hosts {
             machines: Machines::new(world, setup.hosts, observers, conditions)
                 .with_history(has_history(setup.seed)),
             disks: (1..=setup.hosts).map(|id| (NodeId(id), DiskSpace::default())).collect(),
-            places: (1..=setup.hosts).map(place).collect(),
             statistics: Mutex::default(),
         }
     }
@@ -89,7 +71,7 @@ impl Hosts {
     }
 
     pub(super) fn host(&self, node: NodeId) -> Option<GroupHost> {
-        self.place(node).running.clone()
+        self.machines.host(node)
     }
 
     pub(super) fn members(self: &Arc<Self>, group: &Arc<Group>) -> GroupMembers {
@@ -111,44 +93,24 @@ impl Hosts {
         self.statistics.lock().unwrap_or_else(PoisonError::into_inner).add(kind, count);
     }
 
-    /// Kills the process of a host.
-    pub(super) fn crash(&self, node: NodeId) {
-        self.machines.crash(node);
-        let running = self.place(node).running.take();
-        drop(running);
-    }
-
-    /// The same, and the host loses all that it has stored.
+    /// The host loses all that it has stored.
     pub(super) fn wipe(&self, node: NodeId) {
-        self.crash(node);
-        let mut place = self.place(node);
-        *place = Place::empty(Incarnation(place.incarnation.get() + INCARNATIONS_OF_A_DISK));
-    }
-
-    pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, Place> {
-        self.places[&node].lock().unwrap_or_else(PoisonError::into_inner)
+        let incarnation = self.machines.disk(node).incarnation.get() + INCARNATIONS_OF_A_DISK;
+        self.machines.exchange(node, Arc::new(Disk::empty(Incarnation(incarnation))));
     }
 
     /// Starts a process of this host whenever none runs, for as long as the run lasts.
     pub(super) async fn keep_running(self: Arc<Self>, node: NodeId) {
-        let machine = Arc::clone(self.machine(node));
-        loop {
-            if machine.is_down() && self.world.elapsed() >= self.place(node).down_until {
-                self.crash(node);
-                machine.start().await;
-                self.world.log(format_args!("host {node} starts"));
-                machine.spawn(Box::pin(Arc::clone(&self).program(node)));
-            }
-            sleep(self.world.millis(10..300)).await;
-        }
+        self.machines.keep_running(node, || Box::pin(Arc::clone(&self).program(node))).await;
     }
 
     /// What an embedder does: it recovers what has stopped, and creates what is missing.
     async fn program(self: Arc<Self>, node: NodeId) {
-        let host = match self.builder(node).start().await {
+        let started = async { Ok::<_, BoxError>(self.builder(node)?.start().await?) };
+        let host = match started.await {
             Ok(host) => host,
             Err(error) if is_simulated(&error) => {
-                return self.crash(node);
+                return self.machines.crash(node);
             }
             Err(error) => return self.world.violate("hosts start again", &format!("{error:?}")),
         };
@@ -159,7 +121,7 @@ impl Hosts {
             let mut reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
             reports.extend(unknown.is_from_leader.then_some(unknown.group));
         });
-        self.place(node).running = Some(host.clone());
+        self.machines.place(node).process = Some(Process::Host(host.clone()));
         self.machine(node).spawn(Box::pin(Arc::clone(&self).watch(node, host.events())));
         loop {
             let (groups, machine) = (self.groups.clone(), Arc::clone(self.machine(node)));
@@ -177,7 +139,7 @@ impl Hosts {
                 () = sleep(self.world.millis(50..1_000)) => {}
             }
         }
-        self.crash(node);
+        self.machines.crash(node);
     }
 
     fn check_tombstones(&self, node: NodeId, host: &GroupHost) {
@@ -237,12 +199,8 @@ impl Hosts {
         }
     }
 
-    fn builder(&self, node: NodeId) -> GroupHostBuilder {
-        let (world, machine, mut place) = (&self.world, self.machine(node), self.place(node));
-        let snapshots = HostSnapshots::new(machine, place.snapshots.restarted());
-        place.open_snapshots = Some(snapshots.clone());
-        let incarnation = place.incarnation;
-        let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
+    fn builder(&self, node: NodeId) -> Result<GroupHostBuilder, BoxError> {
+        let (world, machine) = (&self.world, self.machine(node));
         let (groups, machine, of_all) =
             (self.groups.clone(), Arc::clone(machine), Arc::clone(world));
         let disk = self.disks[&node].clone();
@@ -252,42 +210,19 @@ impl Hosts {
             let (observed, world) = (group.observed(&machine, node), Arc::clone(&of_all));
             Arc::new(machine.with(Member { observed, world, group, disk: disk.clone() }))
         };
-        let builder = GroupHost::builder(Identity {
-            cluster: ClusterId(1),
-            group: GroupId(0),
-            node,
-            incarnation,
-        })
-        .simulated(world.below(u64::MAX), simulation)
-        .settings(self.setup.settings(world))
-        .limits(self.setup.limits(world))
-        .spread_leaders(self.setup.spreads_leaders)
-        .host_liveness(!self.setup.is_mixed() || world.one_in(2))
-        .recording(replayed::ring_bytes(self.setup.seed) * self.groups.len())
-        .peers(self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect())
-        .snapshot_options(self.machines.measuring(node))
-        .store(self.machines.open_log(node, &place.log, true))
-        .snapshots(snapshots)
-        .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        let builder = self
+            .machines
+            .ports(node, true)?
+            .of_host()
+            .simulated(world.below(u64::MAX), simulation)
+            .settings(self.setup.settings(world))
+            .limits(self.setup.limits(world))
+            .spread_leaders(self.setup.spreads_leaders)
+            .host_liveness(!self.setup.is_mixed() || world.one_in(2))
+            .recording(replayed::ring_bytes(self.setup.seed) * self.groups.len())
+            .snapshot_options(self.machines.measuring(node));
         let builder = self.disks[&node].measured_by(builder, world);
-        match self.setup.sleep_after {
-            Some(time) => builder.sleep_after(time),
-            None => builder,
-        }
-    }
-}
-
-impl Place {
-    fn empty(incarnation: Incarnation) -> Self {
-        let (log, snapshots) = (MemLogStore::new(), MemSnapshotStores::new());
-        Self {
-            incarnation,
-            log,
-            snapshots,
-            running: None,
-            open_snapshots: None,
-            down_until: Duration::ZERO,
-        }
+        Ok(self.setup.sleep_after.into_iter().fold(builder, GroupHostBuilder::sleep_after))
     }
 }
 

@@ -8,11 +8,8 @@ mod hosts;
 mod run;
 mod runner;
 mod setup;
-mod shards;
 mod simulation;
-mod snapshots;
 mod statistics;
 
 pub use runner::{GroupFailure, GroupSwarm};
-pub use shards::ShardSwarm;
 pub use statistics::GroupStatistics;

@@ -60,7 +60,7 @@ pub(super) fn run(
         }
         let outcome = outcome_of(&hosts);
         // Hosts and their stores refer to each other.
-        hosts.ids().into_iter().for_each(|node| hosts.crash(node));
+        hosts.ids().into_iter().for_each(|node| hosts.machines.crash(node));
         (outcome, hosts.groups.clone())
     });
     // This ends the cores.

@@ -1,9 +1,8 @@
 //! Runs many seeds.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fmt, io};
 
 use raft_core::GroupId;
@@ -14,7 +13,7 @@ use super::statistics::GroupStatistics;
 use crate::node_swarm::disk_journal::workload_of;
 use crate::node_swarm::plan::PlannedFault;
 use crate::node_swarm::workload::Workload;
-use crate::seeds::lowest_failure;
+use crate::seeds;
 use crate::trace::files;
 use crate::trace::record::Trace;
 
@@ -121,18 +120,14 @@ impl GroupSwarm {
     /// Runs the seeds until one fails. Returns the statistics of the runs, and the lowest seed that failed.
     #[must_use]
     pub fn search(&self) -> (GroupStatistics, Option<GroupFailure>) {
-        let results = Mutex::new((GroupStatistics::default(), BTreeMap::new()));
-        let failed = lowest_failure(&self.seeds, |seed| {
+        let run = |seed| {
             let outcome = run::run(seed, &self.workloads, self.plan.as_deref(), false);
-            let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
-            total.merge(&outcome.statistics);
-            let Some((group, violation)) = outcome.violation else { return true };
             let (events, traces) = (outcome.events, Vec::new());
-            failures.insert(seed, GroupFailure { seed, group, violation, events, traces });
-            false
-        });
-        let (total, mut failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let failure = failed.and_then(|seed| failures.remove(&seed));
+            let failure =
+                |(group, violation)| GroupFailure { seed, group, violation, events, traces };
+            (outcome.statistics, outcome.violation.map(failure))
+        };
+        let (total, failure) = seeds::search(&self.seeds, run, GroupStatistics::merge);
         (
             total,
             failure.map(|failure| GroupFailure { traces: self.traces(failure.seed), ..failure }),

@@ -33,7 +33,7 @@ const EXPECTED: &[&str] = &[
 
 /// How often each kind of event happened in the runs of a [`GroupSwarm`](super::GroupSwarm).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GroupStatistics(Counts);
+pub struct GroupStatistics(pub(in crate::node_swarm) Counts);
 
 impl GroupStatistics {
     /// The count of a kind, as it is displayed: `"runs"`, `"writes"`.

@@ -5,7 +5,8 @@ use raft_server_node::{Exclusion, HistoryId, NodeHandle};
 
 use super::directory::Replica;
 use super::operator::Operator;
-use super::site::{Member, Process};
+use super::site::Member;
+use crate::node_swarm::process::Process;
 
 impl Operator {
     pub(super) async fn follow_advice(&self) {
@@ -34,7 +35,7 @@ impl Operator {
             );
             site.on_confirmed(history);
             site.state().place(node).configuration.confirmed.insert(group, history);
-            site.stop(node);
+            site.machines.crash(node);
             return site.start(node).await;
         }
         site.step(
@@ -43,7 +44,7 @@ impl Operator {
         );
         let kept = site.state().place(node).directory.copy();
         site.state().aside.push(kept);
-        if let Some(Process::Host(host)) = site.process(node) {
+        if let Some(Process::Host(host)) = site.machines.process(node) {
             if host.destroy(group).await.is_ok() {
                 *site.state().replica(member) = Replica::default();
                 site.join(member).await;
@@ -56,10 +57,12 @@ impl Operator {
 
     /// A host acts on its event, however old that is. A script deletes the directory of a node that reports the proof now.
     async fn delete_if_removed(&self, member: Member) {
-        let (site, Some(process)) = (&self.site, self.site.process(member.node)) else { return };
+        let (site, Some(process)) = (&self.site, self.site.machines.process(member.node)) else {
+            return;
+        };
         let proof = match &process {
             Process::Node(handle) => handle.history_now().removal,
-            Process::Host(_) => site.state().replica(member).proof.take(),
+            Process::Host(_) | Process::Shards(..) => site.state().replica(member).proof.take(),
         };
         let Some(proof) = proof else { return };
         let writes = site.stored(member);

@@ -12,7 +12,8 @@ use super::backup::Backup;
 use super::directory::Replica;
 use super::list::List;
 use super::operator::{Operator, RESPONSE_TIME_MAX, list};
-use super::site::{Configuration, Creation, Member, Process};
+use super::site::{Configuration, Creation, Member};
+use crate::node_swarm::process::Process;
 use crate::simulation::Snapshots;
 
 impl Operator {
@@ -115,7 +116,7 @@ impl Operator {
             Ok(state) => Backup::of(state),
             // A member without a write has nothing to salvage.
             Err(_) if site.has_only_first_state(member) => {
-                site.stop(member.node);
+                site.machines.crash(member.node);
                 return site.start(member.node).await;
             }
             Err(error) => {
@@ -123,7 +124,7 @@ impl Operator {
             }
         };
         site.state().ledger.on_first_state(&backup.writes);
-        site.stop(member.node);
+        site.machines.crash(member.node);
         *site.state().replica(member) = Replica::default();
         if !site.setup.has_hosts {
             drop(site.empty(member.node));
@@ -152,7 +153,7 @@ impl Operator {
     ) {
         let (site, step) = (&self.site, self.site.last_step());
         for &node in nodes {
-            site.stop(node);
+            site.machines.crash(node);
             if !site.setup.has_hosts || site.state().place(node).directory.step == 0 {
                 self.lose_directory(node);
             }
@@ -171,14 +172,15 @@ impl Operator {
         if site.setup.has_hosts {
             site.start(node).await;
         }
-        if let Some(Process::Host(host)) = site.process(node) {
+        if let Some(Process::Host(host)) = site.machines.process(node) {
             return Ok(host.salvage(group, |_| Ok(List::default()), List::default()).await?);
         }
-        site.stop(node);
+        site.machines.crash(node);
         let directory = site.state().place(node).directory.copy();
-        let store = directory.snapshots.of_group(group, directory.incarnation)?;
+        let store = directory.disk.snapshots.of_group(group, directory.disk.incarnation)?;
         let store = Arc::into_inner(Snapshots::new(site.machines.get(node), store));
-        let survivor = Survivor::new(directory.log)?.snapshots(store.ok_or("the store is in use")?);
+        let survivor = Survivor::new(directory.disk.log.restarted())?
+            .snapshots(store.ok_or("the store is in use")?);
         Ok(survivor.salvage(List::default(), List::default())?)
     }
 

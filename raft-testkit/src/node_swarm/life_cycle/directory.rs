@@ -8,16 +8,15 @@ use raft_core::ports::{LogReader, LogStore, SnapshotStore};
 use raft_core::{GroupId, Incarnation, LogId, NodeId, Payload, Recovered};
 use raft_server_node::{BoxError, HistoryId, Removal};
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
-use raft_storage::{MemLogStore, MemSnapshotStores, SnapshotStores};
+use raft_storage::{MemSnapshotStores, SnapshotStores};
 
 use super::backup::{captured, writes_in};
+use crate::node_swarm::disk::Disk;
 use crate::node_swarm::journal::decode;
 
 /// A single node has only group 0.
 pub(super) struct Directory {
-    pub(super) incarnation: Incarnation,
-    pub(super) log: MemLogStore,
-    pub(super) snapshots: MemSnapshotStores,
+    pub(super) disk: Arc<Disk>,
     /// The step of the operator that has created it; 0 if its machine was never set up.
     pub(super) step: u64,
     is_of_host: bool,
@@ -58,8 +57,12 @@ pub(super) struct Beginning {
 
 impl Directory {
     pub(super) fn empty(incarnation: Incarnation, step: u64, is_of_host: bool) -> Self {
-        let (log, snapshots, replicas) = Default::default();
-        Self { incarnation, log, snapshots, step, is_of_host, replicas }
+        Self {
+            disk: Arc::new(Disk::empty(incarnation)),
+            step,
+            is_of_host,
+            replicas: BTreeMap::new(),
+        }
     }
 
     pub(super) fn replica(&mut self, group: GroupId) -> &mut Replica {
@@ -69,7 +72,9 @@ impl Directory {
     /// A copy of everything, as a snapshot of the volume is.
     pub(super) fn copy(&self) -> Self {
         let snapshots = self.copy_snapshots().expect("stores in memory do not fail");
-        Self { log: self.log.clone(), snapshots, replicas: self.replicas.clone(), ..*self }
+        let disk =
+            Disk { log: self.disk.log.clone(), snapshots, ..Disk::empty(self.disk.incarnation) };
+        Self { disk: Arc::new(disk), replicas: self.replicas.clone(), ..*self }
     }
 
     /// The writes of a group that are stored: those of a snapshot, and of all entries after it.
@@ -79,8 +84,8 @@ impl Directory {
 
     fn copy_snapshots(&self) -> Result<MemSnapshotStores, BoxError> {
         let copy = MemSnapshotStores::new();
-        for (group, incarnation) in self.snapshots.list()? {
-            let from = self.snapshots.of_group(group, incarnation)?;
+        for (group, incarnation) in self.disk.snapshots.list()? {
+            let from = self.disk.snapshots.of_group(group, incarnation)?;
             let to = copy.of_group(group, incarnation)?;
             for snapshot in from.list() {
                 let mut data = vec![0; usize::try_from(snapshot.size_bytes)?];
@@ -115,16 +120,16 @@ impl Directory {
     }
 
     fn open(&self, group: GroupId) -> Result<Option<OpenLog>, BoxError> {
-        let mut store = self.log.clone();
+        let mut store = self.disk.log.clone();
         let (incarnation, recovered, reader, _shared) = if self.is_of_host {
             let log = SharedLog::open(Box::new(store), SharedLogOptions::default())?;
             let found = log.groups().find(|&(other, _)| other == group).zip(log.recovered(group));
             let Some(((_, incarnation), recovered)) = found else { return Ok(None) };
             (incarnation, recovered, log.reader(group), Some(log))
         } else {
-            (self.incarnation, store.recover()?, store.reader(), None)
+            (self.disk.incarnation, store.recover()?, store.reader(), None)
         };
-        let snapshots = self.snapshots.of_group(group, incarnation)?;
+        let snapshots = self.disk.snapshots.of_group(group, incarnation)?;
         Ok(Some(OpenLog { recovered, reader, snapshots, _shared }))
     }
 }

@@ -46,7 +46,7 @@ impl Operator {
             13..15 => self.partition(),
             15..17 => {
                 site.step("stops", format_args!("switches node {node} off"));
-                site.stop(node);
+                site.machines.crash(node);
             }
             17..20 => self.restart().await,
             20..23 => self.follow_advice().await,
@@ -74,11 +74,12 @@ impl Operator {
     pub(super) async fn restart(&self) {
         let site = &self.site;
         let is_used = |node: &NodeId| site.state().place(*node).directory.step > 0;
-        let is_due = |node: &NodeId| site.process(*node).is_none() || site.shared.one_in(4);
+        let is_due =
+            |node: &NodeId| site.machines.process(*node).is_none() || site.shared.one_in(4);
         let nodes: BTreeSet<_> =
             site.machines.ids().into_iter().filter(is_used).filter(is_due).collect();
         site.step("restarts", format_args!("starts {} again", list(&nodes)));
-        nodes.iter().for_each(|&node| site.stop(node));
+        nodes.iter().for_each(|&node| site.machines.crash(node));
         self.start(&nodes).await;
     }
 
@@ -149,7 +150,7 @@ impl Operator {
             self.cut_between(&nodes);
         } else if site.shared.one_in(3) {
             site.step("stops", format_args!("switches {} off", list(&others)));
-            others.iter().for_each(|&node| site.stop(node));
+            others.iter().for_each(|&node| site.machines.crash(node));
         }
         site.step("wipes", format_args!("wipes {}", list(&nodes)));
         nodes.iter().for_each(|&node| self.lose_directory(node));
@@ -176,7 +177,7 @@ impl Operator {
     }
 
     pub(super) fn lose_directory(&self, node: NodeId) {
-        self.site.stop(node);
+        self.site.machines.crash(node);
         self.site.groups().for_each(|group| self.site.on_accident(Member { node, group }));
         drop(self.site.empty(node));
     }

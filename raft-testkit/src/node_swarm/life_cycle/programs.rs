@@ -5,17 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::PeerAddress;
-use raft_core::{ClusterId, Config, GroupId, Identity, Membership, NodeId, Settings};
+use raft_core::{Config, GroupId, Identity, Membership, NodeId, Settings};
 use raft_server_groups::{GroupHost, HostEvent, HostEvents, Start};
 use raft_server_node::{BoxError, NewCluster, Node, SnapshotOptions, StopReason};
-use raft_storage::{MemLogStore, MemSnapshotStores, SnapshotStores};
 
 use super::backup::Backup;
 use super::directory::Beginning;
 use super::histories::Listener;
 use super::list::List;
-use super::site::{Configuration, Creation, Member, Process, Site};
-use crate::simulation::Port;
+use super::site::{Configuration, Creation, Member, Site};
+use crate::node_swarm::process::{Ports, Process};
 
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 const RESERVE_BYTES: u64 = 1 << 30;
@@ -23,11 +22,9 @@ const STARTS: &str = "nodes start again";
 
 /// What a process starts from.
 struct Launch {
-    identity: Identity,
     configuration: Configuration,
     creations: BTreeMap<GroupId, Creation>,
-    log: Port<MemLogStore>,
-    snapshots: MemSnapshotStores,
+    ports: Ports,
 }
 
 /// What a program does with a member that has no data.
@@ -40,36 +37,30 @@ enum Way {
 impl Site {
     /// Starts the program on a machine, unless it runs.
     pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
-        if self.process(node).is_some() {
+        if self.machines.process(node).is_some() {
             return;
         }
         self.machines.get(node).start().await;
-        let launch = {
-            let state = &mut *self.state();
-            let place = state.place(node);
-            let incarnation = place.directory.incarnation;
-            Launch {
-                identity: Identity { cluster: ClusterId(1), group: GroupId(0), node, incarnation },
-                configuration: place.configuration.clone(),
-                creations: std::mem::take(&mut place.creations),
-                log: self.machines.open_log(node, &place.directory.log, false),
-                snapshots: place.directory.snapshots.restarted(),
+        let started = async {
+            let ports = self.machines.ports(node, false)?;
+            let configuration = self.state().place(node).configuration.clone();
+            let creations = std::mem::take(&mut self.state().place(node).creations);
+            let launch = Launch { configuration, creations, ports };
+            if self.setup.has_hosts {
+                self.start_host(launch).await
+            } else {
+                self.start_node(launch).await
             }
         };
-        let started = if self.setup.has_hosts {
-            self.start_host(launch).await
-        } else {
-            self.start_node(launch).await
-        };
-        if let Err(error) = started {
+        if let Err(error) = started.await {
             self.violate(STARTS, &format!("node {node} does not: {error:?}"));
-            self.stop(node);
+            self.machines.crash(node);
         }
     }
 
     /// Creates a member that waits to be added, if its host runs and lacks it.
     pub(super) async fn join(self: &Arc<Self>, member: Member) {
-        if let Some(Process::Host(host)) = self.process(member.node)
+        if let Some(Process::Host(host)) = self.machines.process(member.node)
             && !host.groups().contains(&member.group)
             && let Err(error) = self.create(&host, member, Start::join()).await
         {
@@ -92,21 +83,15 @@ impl Site {
     }
 
     async fn start_node(self: &Arc<Self>, launch: Launch) -> Result<(), BoxError> {
-        let Launch { identity, configuration, mut creations, log, snapshots } = launch;
-        let Identity { node, group, incarnation, .. } = identity;
+        let Launch { configuration, mut creations, ports } = launch;
+        let identity @ Identity { node, group, .. } = ports.identity;
         let (member, machine) = (Member { node, group }, self.machines.get(node));
-        let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
-        let mut builder = Node::builder()
+        let builder = Node::builder()
             .config(Config::new(identity, self.shared.below(u64::MAX), self.settings())?)
             .token(&configuration.token.to_string())
             .peers(self.peers(&configuration.founders))
-            .store(log)
-            .snapshots(self.measuring(
-                member,
-                SnapshotOptions::shared(snapshots.of_group(group, incarnation)?),
-            ))
-            .simulated(machine.with(Listener(Arc::downgrade(self), member)))
-            .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+            .simulated(machine.with(Listener(Arc::downgrade(self), member)));
+        let mut builder = ports.of_node(builder, |it| self.measuring(member, it), |_| ())?;
         builder = if self.is_witness(member) {
             builder.witness()
         } else {
@@ -128,32 +113,27 @@ impl Site {
         };
         let (handle, site) = (builder.start().await?, Arc::clone(self));
         self.watch(member, &handle);
-        self.state().place(node).process = Some(Process::Node(handle.clone()));
+        self.machines.place(node).process = Some(Process::Node(handle.clone()));
         machine.spawn(Box::pin(async move {
             site.on_stopped(member, &handle.stopped().await);
-            site.stop(node);
+            site.machines.crash(node);
         }));
         Ok(())
     }
 
     async fn start_host(self: &Arc<Self>, launch: Launch) -> Result<(), BoxError> {
-        let Launch { identity, configuration, mut creations, log, snapshots } = launch;
-        let Identity { node, incarnation, .. } = identity;
-        let (network, machine) = (Arc::clone(&self.machines.network), self.machines.get(node));
-        let (joining, simulated, site) =
-            (Arc::clone(machine), Arc::clone(machine), Arc::downgrade(self));
+        let Launch { configuration, mut creations, ports } = launch;
+        let (node, machine) = (ports.identity.node, self.machines.get(ports.identity.node));
+        let (simulated, site) = (Arc::clone(machine), Arc::downgrade(self));
         let listener = move |group: Option<GroupId>| {
             simulated
                 .with(Listener(site.clone(), Member { node, group: group.unwrap_or_default() }))
         };
-        let mut builder = GroupHost::builder(identity)
+        let mut builder = ports
+            .of_host()
             .token(&configuration.token.to_string())
             .simulated(self.shared.below(u64::MAX), listener)
-            .settings(self.settings())
-            .peers(self.peers(&BTreeSet::new()))
-            .store(log)
-            .snapshots(snapshots)
-            .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+            .settings(self.settings());
         if let Some(time) = self.setup.established_after {
             builder = builder.established_after(time);
         }
@@ -162,7 +142,7 @@ impl Site {
             None => builder.start().await?,
         };
         machine.spawn(Box::pin(Arc::clone(self).follow_events(node, host.events())));
-        self.state().place(node).process = Some(Process::Host(host.clone()));
+        self.machines.place(node).process = Some(Process::Host(host.clone()));
         for group in host.groups().into_iter().filter(|group| creations.contains_key(group)) {
             host.destroy(group).await?;
         }

@@ -33,7 +33,7 @@ pub(super) fn run(seed: u64) -> Outcome {
             shared.violate("runs end", "this one does not");
         }
         // Hosts and their stores refer to each other.
-        site.machines.ids().into_iter().for_each(|node| site.stop(node));
+        site.machines.ids().into_iter().for_each(|node| site.machines.crash(node));
         let state = &mut *site.state();
         let (steps, mut counts) = (std::mem::take(&mut state.steps), state.counts.clone());
         counts.add("messages", shared.statistics().messages);

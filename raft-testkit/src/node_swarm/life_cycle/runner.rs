@@ -1,14 +1,12 @@
 //! Runs many seeds.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use super::failure::OperatorFailure;
 use super::run::run;
 use crate::node_swarm::counts::Counts;
-use crate::seeds::lowest_failure;
+use crate::seeds;
 
 /// What enough runs all have.
 const EXPECTED: &[&str] = &[
@@ -89,17 +87,12 @@ impl OperatorSwarm {
     /// Runs the seeds until one fails. Returns the statistics of the runs, and the lowest seed that failed.
     #[must_use]
     pub fn search(&self) -> (OperatorStatistics, Option<OperatorFailure>) {
-        let results = Mutex::new((Counts::default(), BTreeMap::new()));
-        let failed = lowest_failure(&self.seeds, |seed| {
+        let run = |seed| {
             let outcome = run(seed);
-            let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
-            total.merge(&outcome.counts);
-            let Some(failure) = outcome.failure else { return true };
-            failures.insert(seed, failure);
-            false
-        });
-        let (total, mut failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-        (OperatorStatistics(total), failed.and_then(|seed| failures.remove(&seed)))
+            (outcome.counts, outcome.failure)
+        };
+        let (total, failure) = seeds::search(&self.seeds, run, Counts::merge);
+        (OperatorStatistics(total), failure)
     }
 
     /// Runs one seed and returns a number that only equal runs have in common.

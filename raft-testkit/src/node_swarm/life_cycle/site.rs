@@ -1,4 +1,4 @@
-//! Everything of one run: the machines, with their configurations, directories and processes.
+//! Everything of one run: the machines as the operator knows them, and what was observed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::{FirstElection, GroupId, Incarnation, NodeId};
-use raft_server_groups::GroupHost;
 use raft_server_node::{HistoryId, NodeHandle};
 
 use super::backup::Backup;
@@ -14,6 +13,7 @@ use super::directory::{Directory, Replica};
 use super::records::{Histories, Ledger};
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::counts::Counts;
+use crate::node_swarm::disk::FIRST_INCARNATION;
 use crate::node_swarm::machines::Machines;
 use crate::node_swarm::observers::Observers;
 use crate::node_swarm::shared::Shared;
@@ -74,13 +74,6 @@ pub(super) struct Place {
     /// The arguments of the next start.
     pub(super) creations: BTreeMap<GroupId, Creation>,
     pub(super) directory: Directory,
-    pub(super) process: Option<Process>,
-}
-
-#[derive(Clone)]
-pub(super) enum Process {
-    Node(NodeHandle),
-    Host(GroupHost),
 }
 
 pub(super) struct Site {
@@ -127,9 +120,10 @@ impl Site {
             Machines::new(shared, MACHINES, Observers::Groups(Vec::new()), setup.conditions)
                 .with_history(true);
         let place = |node| {
-            let directory = Directory::empty(Incarnation(1), 0, setup.has_hosts);
-            let (configuration, creations, process) = Default::default();
-            (node, Place { configuration, creations, directory, process })
+            let directory = Directory::empty(FIRST_INCARNATION, 0, setup.has_hosts);
+            machines.place(node).disk = Arc::clone(&directory.disk);
+            let (configuration, creations) = Default::default();
+            (node, Place { configuration, creations, directory })
         };
         let places = machines.ids().into_iter().map(place).collect();
         let (aside, histories, ledger, counts, steps) = Default::default();
@@ -157,30 +151,16 @@ impl Site {
         self.setup.has_witnesses && node.get() + group.get() == 3
     }
 
-    pub(super) fn process(&self, node: NodeId) -> Option<Process> {
-        self.state().place(node).process.clone()
-    }
-
     /// The handle of a member while it runs.
     pub(super) fn handle(&self, member: Member) -> Option<NodeHandle> {
-        match self.process(member.node)? {
-            Process::Node(handle) => Some(handle),
-            Process::Host(host) => host.group(member.group),
-        }
+        self.machines.member(member.node, member.group)
     }
 
     pub(super) fn running(&self) -> Vec<(Member, NodeHandle)> {
         self.members().into_iter().filter_map(|it| Some((it, self.handle(it)?))).collect()
     }
 
-    /// Kills the process on a machine.
-    pub(super) fn stop(&self, node: NodeId) {
-        self.machines.crash(node);
-        let process = self.state().place(node).process.take();
-        drop(process);
-    }
-
-    /// The same, and exchanges its directory for an empty one. Returns the earlier one.
+    /// Kills the process on a machine, and exchanges its directory for an empty one. Returns the earlier one.
     pub(super) fn empty(&self, node: NodeId) -> Directory {
         let step = self.last_step();
         let incarnation = Incarnation(step * INCARNATIONS_OF_A_STEP);
@@ -188,7 +168,7 @@ impl Site {
     }
 
     pub(super) fn exchange(&self, node: NodeId, directory: Directory) -> Directory {
-        self.stop(node);
+        self.machines.exchange(node, Arc::clone(&directory.disk));
         std::mem::replace(&mut self.state().place(node).directory, directory)
     }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use raft_core::ports::{
     ConnectionFailure, Inbox, SnapshotOffer, SnapshotOutcome, SnapshotTransfer,
 };
-use raft_core::{LogId, Message, NodeId, wire};
+use raft_core::{Body, LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -38,6 +38,12 @@ pub(super) struct Network {
 
 struct State {
     conditions: Conditions,
+    /// The links between these machines have good conditions instead.
+    healthy: BTreeSet<NodeId>,
+    /// The bandwidth of narrow links.
+    narrow: Option<u64>,
+    /// When each of these has sent the entries that it got.
+    entries_sent_at: BTreeMap<(NodeId, NodeId), Duration>,
     endpoints: Endpoints,
     cuts: BTreeSet<(NodeId, NodeId)>,
     /// Until when a link holds what is sent over it.
@@ -84,6 +90,9 @@ impl Network {
     pub(super) fn new(observers: Observers, shared: &Arc<Shared>, conditions: Conditions) -> Self {
         let state = State {
             conditions,
+            healthy: BTreeSet::new(),
+            narrow: None,
+            entries_sent_at: BTreeMap::new(),
             endpoints: Endpoints::default(),
             cuts: BTreeSet::new(),
             held_until: BTreeMap::new(),
@@ -153,6 +162,47 @@ impl Network {
         self.state().conditions = conditions;
     }
 
+    /// From now on the links between these machines have no fault. What they hold back still arrives late.
+    pub(super) fn heal_among(&self, healthy: &BTreeSet<NodeId>) {
+        let mut state = self.state();
+        state.cuts.retain(|(from, to)| !healthy.contains(from) || !healthy.contains(to));
+        state.corrupt_until.retain(|node, _| !healthy.contains(node));
+        state.healthy.clone_from(healthy);
+    }
+
+    /// Each link carries so many bytes of entries a second, and drops none. As over QUIC, other messages overtake them.
+    pub(super) fn narrow(&self, bytes_per_second: u64) {
+        self.state().narrow = Some(bytes_per_second);
+    }
+
+    pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.state().cuts.contains(&(from, to))
+    }
+
+    fn conditions(&self, (from, to): (NodeId, NodeId)) -> Conditions {
+        let state = self.state();
+        let is_healthy = state.healthy.contains(&from) && state.healthy.contains(&to);
+        if is_healthy { Conditions::GOOD } else { state.conditions }
+    }
+
+    /// When a narrow link has carried a message that arrives at `due` otherwise. `None` unless it has to wait in line.
+    fn after_entries(&self, message: &Message, bytes: usize, due: Duration) -> Option<Duration> {
+        let waits = matches!(
+            message.body(),
+            Body::AppendEntries(_)
+                | Body::TimeoutNow(_)
+                | Body::ReadIndexResponse(_)
+                | Body::InstallSnapshot(_)
+                | Body::Propose(_)
+                | Body::ProposeResponse(_)
+        );
+        let mut state = self.state();
+        let rate = state.narrow.filter(|_| waits)?;
+        let free_at = state.entries_sent_at.entry((message.from, message.to)).or_default();
+        *free_at = due.max(*free_at) + Duration::from_micros(bytes as u64 * 1_000_000 / rate);
+        Some(*free_at)
+    }
+
     /// Cuts the way from one node to another.
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         self.state().cuts.insert((from, to));
@@ -184,7 +234,7 @@ impl Network {
 
     /// How long a link takes for a chunk of a snapshot, which holds up no message.
     fn chunk_time(&self, link: (NodeId, NodeId)) -> Duration {
-        let (conditions, zero) = (self.state().conditions, Duration::ZERO);
+        let (conditions, zero) = (self.conditions(link), Duration::ZERO);
         let sent = conditions.sent_at(zero, CHUNK_BYTES as usize, &mut Duration::default());
         self.held_for(link) + self.delay(3) + sent.unwrap_or(zero)
     }
@@ -228,10 +278,9 @@ impl Network {
         }
     }
 
-    fn send(&self, message: &Message) {
+    fn send(&self, message: &Message, is_urgent: bool) {
         let link = (message.from, message.to);
-        let conditions = self.state().conditions;
-        let is_cut = self.state().cuts.contains(&link);
+        let (conditions, is_cut) = (self.conditions(link), self.is_cut(link.0, link.1));
         if is_cut || self.shared.below(1_000) < conditions.lost {
             return self.lose(message, if is_cut { Loss::CutOff } else { Loss::Network });
         }
@@ -254,6 +303,9 @@ impl Network {
             let last = state.last.entry(link).or_insert(due);
             due = due.max(*last);
             *last = due;
+        }
+        if !is_urgent {
+            due = self.after_entries(message, frame.len(), due).unwrap_or(due);
         }
         if self.shared.below(1_000) < duplicated {
             self.shared.count(|count| count.duplicates += 1);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{ConnectionFailure, Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
-use raft_core::{Incarnation, NodeId};
+use raft_core::{Identity, NodeId};
 use tokio::sync::watch;
 
 use super::dials::REDIAL_TIME;
@@ -27,7 +27,7 @@ impl Network {
     /// Joins as a process of this node.
     pub(in crate::node_swarm) fn join(
         self: &Arc<Self>,
-        (node, incarnation): (NodeId, Incarnation),
+        Identity { node, incarnation, .. }: Identity,
         machine: Arc<Machine>,
         inbox: Arc<dyn Inbox>,
     ) -> impl Transport + use<> {
@@ -51,9 +51,11 @@ impl Network {
 impl Joined {
     fn on_call(&self, call: TransportCall) -> bool {
         let (network, node) = (&self.network, self.node);
+        self.machine.on_work(|| format!("calls {call:?}"));
         match call {
-            TransportCall::Send(_) if self.machine.is_down() => {}
-            TransportCall::Send(message) => network.send(&message),
+            TransportCall::Send(_) | TransportCall::SendUrgent(_) if self.machine.is_down() => {}
+            TransportCall::Send(message) => network.send(&message, false),
+            TransportCall::SendUrgent(message) => network.send(&message, true),
             TransportCall::SendToHost(to, payload) => return self.send_to_host(to, payload),
             TransportCall::SetPeers(peers, versions) => {
                 let notices =
@@ -95,7 +97,7 @@ impl Joined {
     fn send_to_host(&self, to: NodeId, payload: Bytes) -> bool {
         let (network, from) = (&self.network, self.node);
         let Some(start) = network.start_of(to) else { return false };
-        let Conditions { lost, delay_millis, .. } = network.state().conditions;
+        let Conditions { lost, delay_millis, .. } = network.conditions((from, to));
         let is_connected = !self.machine.is_down() && network.connected(from, to, start);
         if is_connected && network.shared.below(1_000) >= lost {
             let due = network.shared.elapsed() + network.delay(delay_millis);

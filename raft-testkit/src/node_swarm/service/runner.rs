@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use super::history::{History, Origin};
 use super::ledger::{Ledger, Proposer};
@@ -13,7 +12,7 @@ use super::shrink::{Case, shrink};
 use super::subject::Subject;
 use super::types::Request;
 use crate::node_swarm::statistics::NodeStatistics;
-use crate::seeds::lowest_failure;
+use crate::seeds;
 
 /// A written plan runs with so many seeds. So it also finds nondeterminism, and outlasts a change in the library's timing.
 const REPETITIONS: u64 = 20;
@@ -27,21 +26,20 @@ struct Coverage(BTreeMap<String, Result<(), String>>);
 pub(super) fn search(subject: &Subject, seeds: &Range<u64>) -> Verdict {
     // A generator that panics does so on the thread of the test.
     Plan::of_seed(subject, seeds.start);
-    let results = Mutex::new((NodeStatistics::default(), Coverage::default(), BTreeMap::new()));
-    lowest_failure(seeds, |seed| {
+    let run = |seed| {
         let plan = Plan::of_seed(subject, seed);
         let Ended { ledger, statistics, verdict } = run(subject, &plan);
-        let (total, coverage, failures) =
-            &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
-        total.merge(&statistics);
-        coverage.add(subject, &ledger);
-        verdict
-            .map_err(|finding| drop(failures.insert(seed, Case { plan, ledger, finding })))
-            .is_ok()
-    });
-    let (total, coverage, mut failures) =
-        results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    if let Some((seed, case)) = failures.pop_first() {
+        match verdict {
+            Ok(()) => ((statistics, Some(ledger)), None),
+            Err(finding) => ((statistics, None), Some((seed, Case { plan, ledger, finding }))),
+        }
+    };
+    let add = |sum: &mut (NodeStatistics, Coverage), run: &(NodeStatistics, Option<Ledger>)| {
+        sum.0.merge(&run.0);
+        run.1.iter().for_each(|ledger| sum.1.add(subject, ledger));
+    };
+    let ((total, coverage), failure) = seeds::search(seeds, run, add);
+    if let Some((seed, case)) = failure {
         return Err(ServiceFailure::of(subject, Some(seed), &shrink(subject, case)).into());
     }
     coverage.gap().map_or(Ok(total), |gap| Err(ServiceFailure::of_coverage(gap).into()))

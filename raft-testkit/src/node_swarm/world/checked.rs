@@ -1,8 +1,7 @@
 //! Checks what the library does to an engine, and lets its writes fail.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StorageFailure};
@@ -10,29 +9,12 @@ use raft_core::{GroupId, LogId, LogIndex, NodeId};
 use raft_server_groups::shards::{
     KeyRange, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
 };
-use raft_server_node::typed::decode;
 
-use crate::node_swarm::groups::statistics::GroupStatistics;
-use crate::node_swarm::shared::Shared;
+use super::ledger::{Ledger, ONE_OWNER};
 use crate::simulation::{Machine, SIMULATED_FAULT};
 
-pub(super) const ONE_OWNER: &str = "each key has one owner";
-
-/// What all hosts of a run have done.
-pub(super) struct Ledger {
-    pub(super) world: Arc<Shared>,
-    state: Mutex<LedgerState>,
-}
-
-#[derive(Default)]
-pub(super) struct LedgerState {
-    pub(super) statistics: GroupStatistics,
-    /// For each key and place in its list: the number, and the epoch and the group of the shard that has appended it.
-    pub(super) appended: BTreeMap<(u8, u64), (u64, u64, GroupId)>,
-}
-
-/// One process of a host.
-pub(super) struct Process {
+/// The process of a host that has opened an engine.
+pub(super) struct EngineUser {
     pub(super) node: NodeId,
     pub(super) machine: Arc<Machine>,
     pub(super) ledger: Arc<Ledger>,
@@ -40,60 +22,29 @@ pub(super) struct Process {
     pub(super) needs_restart: AtomicBool,
 }
 
-pub(super) struct CheckedEngine(pub(super) Box<dyn ShardEngine>, pub(super) Arc<Process>);
+pub(super) struct CheckedEngine(pub(super) Box<dyn ShardEngine>, pub(super) Arc<EngineUser>);
 
 /// With the keys of its shard, if it has executed a command since they have last changed.
-struct CheckedMachine(Box<dyn ShardMachine>, Arc<Process>, GroupId, Option<KeyRange>);
+struct CheckedMachine(Box<dyn ShardMachine>, Arc<EngineUser>, GroupId, Option<KeyRange>);
 
-impl Ledger {
-    pub(super) fn new(world: &Arc<Shared>) -> Self {
-        Self { world: Arc::clone(world), state: Mutex::default() }
-    }
-
-    pub(super) fn state(&self) -> MutexGuard<'_, LedgerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn count(&self, kind: &'static str) {
-        self.state().statistics.add(kind, 1);
-    }
-
-    pub(super) fn list(&self, key: u8) -> Vec<u64> {
-        self.state().appended.range((key, 0)..=(key, u64::MAX)).map(|(_, it)| it.0).collect()
-    }
-
-    fn on_appended(&self, (key, number): (u8, u64), place: u64, shard: &Shard) {
-        let (now, appended) = ((number, shard.epoch, shard.group), &mut self.state().appended);
-        let known = *appended.entry((key, place)).or_insert(now);
-        let before = appended.get(&(key, place - 1));
-        let follows = before.is_none_or(|it| it.1 < now.1 || (it.1, it.2) == (now.1, now.2));
-        if known != now || !follows || !shard.keys.contains(&[key]) {
-            let observed = format!(
-                "place {place} of key {key} gets {now:?}, has {known:?}, and follows {before:?}"
-            );
-            self.world.violate(ONE_OWNER, &observed);
-        }
-    }
-}
-
-impl Process {
+impl EngineUser {
     /// Makes a synced write. One in so many fails or crashes the process, before or after it takes effect.
     fn write(
         &self,
         count: u64,
         write: impl FnOnce() -> Result<(), StorageFailure>,
     ) -> Result<(), StorageFailure> {
-        let world = &self.ledger.world;
-        if world.faults_ended() || !world.one_in(count) {
+        let shared = &self.ledger.shared;
+        if shared.faults_ended() || !shared.one_in(count) {
             return write().inspect_err(|_| self.needs_restart.store(true, Ordering::Relaxed));
         }
-        world.log(format_args!("host {}: a write of its engine fails", self.node));
+        shared.log(format_args!("host {}: a write of its engine fails", self.node));
         self.ledger.count("faults of engines");
-        if world.one_in(2) {
+        if shared.one_in(2) {
             self.needs_restart.store(true, Ordering::Relaxed);
             write()?;
         }
-        if world.one_in(2) {
+        if shared.one_in(2) {
             self.machine.crash();
         }
         Err(StorageFailure::of(SIMULATED_FAULT))
@@ -116,7 +67,7 @@ impl ShardEngine for CheckedEngine {
     fn remove(&self, group: GroupId, keys: Option<&KeyRange>) -> Result<(), StorageFailure> {
         self.1
             .ledger
-            .world
+            .shared
             .log(format_args!("host {} removes shard {group} with {keys:?}", self.1.node));
         self.1.write(20, || self.0.remove(group, keys))
     }
@@ -125,9 +76,11 @@ impl ShardEngine for CheckedEngine {
 impl ShardMachine for CheckedMachine {
     fn execute(&mut self, id: LogId, command: &Bytes, shard: &Shard) -> Result<Bytes, ApplyError> {
         let output = self.0.execute(id, command, shard)?;
-        let (command, place) =
-            decode(command).ok().zip(decode(&output).ok()).expect("it was executed");
-        self.1.ledger.on_appended(command, place, shard);
+        let EngineUser { node, ledger, .. } = &*self.1;
+        let key = ledger.on_executed((*node, shard.group), shard.epoch, &output);
+        if !shard.keys.contains(&[key]) {
+            ledger.shared.violate(ONE_OWNER, &format!("{shard:?} writes to key {key}"));
+        }
         self.3 = Some(shard.keys.clone());
         Ok(output)
     }
@@ -157,10 +110,13 @@ impl ShardMachine for CheckedMachine {
             && !cleared.covers(&held)
         {
             let observed = format!("shard {group} has {held:?}, and clears {cleared:?}");
-            process.ledger.world.violate("a snapshot replaces all data of its shard", &observed);
+            process.ledger.shared.violate("a snapshot replaces all data of its shard", &observed);
         }
         process.ledger.count(kind);
-        process.ledger.world.log(format_args!(
+        if !matches!(transition, Transition::Split { .. }) {
+            process.ledger.state().facts.merged.extend(other);
+        }
+        process.ledger.shared.log(format_args!(
             "host {}, shard {group} at {}: {kind}, {other:?}",
             process.node, own.applied
         ));

@@ -18,6 +18,14 @@ pub(super) const KEYS: u8 = 8;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Lists(BTreeMap<u8, Vec<u64>>);
 
+/// The place of a number in its list, from 1.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Appended {
+    pub(super) key: u8,
+    pub(super) number: u64,
+    pub(super) place: u64,
+}
+
 /// One key space for all shards of a host. Clones are the same engine.
 #[derive(Clone, Default)]
 pub(super) struct SharedEngine(Arc<Mutex<Disk>>);
@@ -41,16 +49,16 @@ struct SharedMachine {
 }
 
 impl TypedMachine for Lists {
-    /// Appends a number to the list of a key, and returns its length.
-    type Command = (u8, u64);
-    type Output = u64;
+    /// Appends a number to the list of a key. The text only takes room in the log.
+    type Command = (u8, u64, String);
+    type Output = Appended;
     type Query = u8;
     type Answer = Vec<u64>;
 
-    fn execute(&mut self, (key, number): (u8, u64)) -> u64 {
+    fn execute(&mut self, (key, number, _): Self::Command) -> Appended {
         let list = self.0.entry(key).or_default();
         list.push(number);
-        list.len() as u64
+        Appended { key, number, place: list.len() as u64 }
     }
 
     fn answer(&self, key: u8) -> Vec<u64> {

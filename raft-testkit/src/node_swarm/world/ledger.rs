@@ -1,0 +1,162 @@
+//! What the members and the clients of one cluster have done.
+
+use std::collections::BTreeMap;
+use std::mem::take;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::{Effect, GroupId, Input, LogIndex, Node, NodeId};
+use raft_server_node::NodeThread;
+use raft_server_node::typed::decode;
+use tokio::sync::Notify;
+
+use super::engines::{Appended, KEYS};
+use super::facts::Facts;
+use super::setup::Setup;
+use super::statistics::WorldStatistics;
+use crate::history::History;
+use crate::node_swarm::shared::Shared;
+use crate::simulation::Harness;
+
+pub(super) const ONE_OWNER: &str = "each key has one owner";
+/// What a command takes in an overloaded state machine.
+const COMMAND_TIME: Duration = Duration::from_millis(40);
+
+pub(super) struct Ledger {
+    pub(super) shared: Arc<Shared>,
+    setup: Setup,
+    /// By key.
+    pub(super) histories: Vec<History>,
+    /// Notified when a group commits in a new term.
+    pub(super) new_leaders: Notify,
+    state: Mutex<LedgerState>,
+}
+
+#[derive(Default)]
+pub(super) struct LedgerState {
+    pub(super) statistics: WorldStatistics,
+    pub(super) facts: Facts,
+    /// Whether an operator has asked for something that changes the number of voters.
+    pub(super) may_resize: bool,
+    /// For each key and place in its list: the number, and the epoch and the group that have appended it.
+    appended: BTreeMap<(u8, u64), (u64, u64, GroupId)>,
+    /// The commands of each member whose time has not passed yet.
+    unpaid: BTreeMap<(NodeId, GroupId), u32>,
+}
+
+/// The harness of one member.
+pub(super) struct Member {
+    pub(super) ledger: Arc<Ledger>,
+    pub(super) node: NodeId,
+    pub(super) group: GroupId,
+}
+
+impl Ledger {
+    pub(super) fn new(shared: &Arc<Shared>, setup: &Setup) -> Self {
+        let histories = (0..KEYS).map(|_| History::default()).collect();
+        Self {
+            shared: Arc::clone(shared),
+            setup: setup.clone(),
+            histories,
+            new_leaders: Notify::new(),
+            state: Mutex::default(),
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, LedgerState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn count(&self, kind: &'static str) {
+        self.state().statistics.counts.add(kind, 1);
+    }
+
+    /// The numbers that members have appended to a key.
+    pub(super) fn list(&self, key: u8) -> Vec<u64> {
+        self.state().appended.range((key, 0)..=(key, u64::MAX)).map(|(_, it)| it.0).collect()
+    }
+
+    /// A member has returned this output. Returns its key.
+    pub(super) fn on_executed(
+        &self,
+        (node, group): (NodeId, GroupId),
+        epoch: u64,
+        output: &Bytes,
+    ) -> u8 {
+        let Appended { key, number, place } = decode(output).expect("the outputs of lists decode");
+        let (state, now) = (&mut *self.state(), (number, epoch, group));
+        *state.unpaid.entry((node, group)).or_default() += u32::from(self.setup.is_overloaded);
+        let known = *state.appended.entry((key, place)).or_insert(now);
+        let before = state.appended.get(&(key, place - 1));
+        let follows = before.is_none_or(|it| it.1 < now.1 || (it.1, it.2) == (now.1, now.2));
+        if known != now || !follows {
+            let rule = if known.2 == group && follows {
+                "members execute the same commands"
+            } else {
+                ONE_OWNER
+            };
+            let observed = format!(
+                "node {node} gives place {place} of key {key} to {now:?}; it has {known:?}, and follows {before:?}"
+            );
+            self.shared.violate(rule, &observed);
+        }
+        key
+    }
+
+    pub(super) fn check_histories(&self) {
+        for (key, history) in (0..).zip(&self.histories) {
+            if let Some(found) = history.contradictions((1..).zip(self.list(key)), |it| it).first()
+            {
+                let observed = format!("key {key}: {found}");
+                self.shared.violate("the history of each key is linearizable", &observed);
+            }
+        }
+    }
+
+    fn on_step(&self, core: &Node) {
+        let state = &mut *self.state();
+        let known = state.facts.commit_index(core.config().identity().group);
+        if core.commit_index() > known && core.term_at(known) != Some(core.term()) {
+            self.new_leaders.notify_one();
+        }
+        let Some(before) = state.facts.on_step(core) else { return };
+        let committed = core.committed_membership();
+        let (group, voters, outgoing) =
+            (core.config().identity().group, &committed.voters, &committed.outgoing);
+        let learners = &committed.learners;
+        self.shared.log(format_args!(
+            "group {group} has {voters:?}, {outgoing:?} and the learners {learners:?}"
+        ));
+        if let Some(node) =
+            voters.iter().find(|&&it| !before.is_voter(it) && committed.incarnation(it).is_none())
+        {
+            let observed = format!("group {group} names no incarnation of node {node}");
+            self.shared.violate("a vote is given to one disk", &observed);
+        }
+        if voters.len() as u64 != self.setup.voters && !state.may_resize {
+            let observed = format!("group {group} has {voters:?}");
+            self.shared.violate("moves keep the number of voters", &observed);
+        }
+    }
+}
+
+impl Harness for Member {
+    fn core_started(&self, core: &Node) {
+        self.ledger.on_step(core);
+    }
+
+    fn core_stepped(&self, _: Duration, _: &Input, _: &[Effect], core: &Node) {
+        self.ledger.on_step(core);
+    }
+
+    fn work_time_min(&self, thread: NodeThread) -> Duration {
+        let mut state = self.ledger.state();
+        let unpaid = state.unpaid.get_mut(&(self.node, self.group));
+        COMMAND_TIME * unpaid.filter(|_| thread == NodeThread::Apply).map_or(0, take)
+    }
+
+    fn on_output(&self, _: LogIndex, output: &Bytes) {
+        self.ledger.on_executed((self.node, self.group), 0, output);
+    }
+}

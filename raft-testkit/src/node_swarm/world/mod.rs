@@ -1,0 +1,29 @@
+//! Random runs whose seed draws the deployment too, and in which every fault and every order applies to each.
+//!
+//! A `plan` has a `setup` and steps of some `kinds`. `programs` run on the machines of its `state`, and write what they do
+//! into the `ledger` and the `facts`. `truth`, `progress` and `aftermath` have the rules.
+
+mod aftermath;
+mod checked;
+mod clients;
+mod engines;
+mod facts;
+mod faults;
+mod founding;
+mod kinds;
+mod ledger;
+mod orders;
+mod plan;
+mod programs;
+mod progress;
+mod run;
+mod runner;
+mod setup;
+mod state;
+mod statistics;
+mod truth;
+
+pub use self::plan::WorldPlan;
+pub use self::runner::{ShardSwarm, WorldFailure, WorldSwarm};
+pub use self::setup::Deployment;
+pub use self::statistics::WorldStatistics;

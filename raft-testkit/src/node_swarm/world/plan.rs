@@ -1,0 +1,187 @@
+//! What happens in a run: its setup, and the faults and orders with their times.
+
+use std::io::{self, BufRead, Write};
+use std::iter::repeat_n;
+
+use raft_core::{NodeId, Prng};
+use serde::{Deserialize, Serialize};
+
+use super::engines::KEYS;
+use super::kinds::Kind;
+use super::setup::{Deployment, ELECTION_MILLIS_MIN, Setup};
+
+/// The longest plan, and the longest step of one.
+const MILLIS_MAX: u64 = 120_000;
+
+/// The course of a run of a [`WorldSwarm`](super::WorldSwarm). As text it is one line of JSON, and one more for each step.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WorldPlan {
+    /// Of everything that the plan does not determine.
+    pub(super) seed: u64,
+    pub(super) setup: Setup,
+    /// When a quorum becomes healthy. A step at this time is a lasting fault of a machine outside of it.
+    pub(super) millis: u64,
+    #[serde(skip)]
+    pub(super) steps: Vec<Step>,
+}
+
+/// A fault or an order. Each kind uses the fields that it needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Step {
+    /// Since the cluster has first served.
+    pub(super) at_millis: u64,
+    pub(super) kind: Kind,
+    pub(super) node: NodeId,
+    /// Whether the leader of the key takes the place of `node`.
+    pub(super) at_leader: bool,
+    /// The other end of a link, or the subject of an order.
+    pub(super) other: NodeId,
+    /// Selects the group.
+    pub(super) key: u8,
+    /// How long it lasts.
+    pub(super) millis: u64,
+    /// The seed of its details.
+    pub(super) details: u64,
+}
+
+impl WorldPlan {
+    /// The plan of a seed. Four successive seeds have all deployments.
+    #[must_use]
+    pub fn of_seed(seed: u64) -> Self {
+        Self::of_deployment(seed, Deployment::ALL[(seed % 4) as usize])
+    }
+
+    /// The seed of its run.
+    #[must_use]
+    pub const fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    pub(super) fn of_deployment(seed: u64, deployment: Deployment) -> Self {
+        Self::draw(seed, |prng| Setup::draw(deployment, prng))
+    }
+
+    /// A run that is not mild has only some of the kinds: one kind often undoes what another one needs.
+    pub(super) fn draw(seed: u64, setup: impl FnOnce(&mut Prng) -> Setup) -> Self {
+        // Not the numbers of the run itself: a changed plan must leave them as they are.
+        let prng = &mut Prng::new(seed ^ 0xD1B5_4A32_D192_ED03);
+        let setup = setup(prng);
+        let millis = if setup.is_mild { 10_000 } else { 2_000 } + prng.below(20_000);
+        let mut plan = Self { seed, setup, millis, steps: Vec::new() };
+        let faults = plan.kinds(&[Kind::LASTING, Kind::SUDDEN].concat(), prng);
+        let orders = plan.kinds(Kind::ORDERS, prng);
+        let order_pause = if plan.setup.is_mild { 400 } else { *prng.pick(&[400, 1_500, 5_000]) };
+        for (kinds, pause_max) in [(faults, 500 + prng.below(4_000)), (orders, order_pause)] {
+            let mut at_millis = prng.below(pause_max);
+            while at_millis < millis && !kinds.is_empty() {
+                plan.add(at_millis, *prng.pick(&kinds), prng);
+                at_millis += prng.below(pause_max);
+            }
+        }
+        for _ in 0..if plan.setup.is_mild { 0 } else { prng.below(4) } {
+            plan.add(millis, *prng.pick(Kind::LASTING), prng);
+        }
+        plan.steps.sort_by_key(|step| step.at_millis);
+        plan
+    }
+
+    /// Writes the plan as text.
+    ///
+    /// # Errors
+    /// The writer fails.
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(out, "{}", serde_json::to_string(self)?)?;
+        self.steps.iter().try_for_each(|step| writeln!(out, "{}", serde_json::to_string(step)?))
+    }
+
+    /// Reads the text of a plan.
+    ///
+    /// # Errors
+    /// The reader fails, or the text is not a plan: the error names the line.
+    pub fn read(input: &mut dyn BufRead) -> io::Result<Self> {
+        let mut plan: Option<Self> = None;
+        for (number, line) in (1..).zip(input.lines()) {
+            let line = line?;
+            let line = line.trim_start_matches('\u{feff}').trim();
+            let read = match &mut plan {
+                _ if line.is_empty() => Ok(()),
+                None => parse(line).and_then(|read| plan.insert(read).check()),
+                Some(plan) => parse(line).and_then(|step| plan.push(step)),
+            };
+            read.map_err(|why| invalid(format!("line {number}: {why}")))?;
+        }
+        plan.ok_or_else(|| invalid("a plan has at least one line".to_owned()))
+    }
+
+    fn kinds(&self, all: &[Kind], prng: &mut Prng) -> Vec<Kind> {
+        let occurring = all.iter().filter(|kind| kind.occurs_in(&self.setup));
+        let chosen = occurring.filter(|_| self.setup.is_mild || prng.one_in(2));
+        chosen.flat_map(|&kind| repeat_n(kind, kind.weight())).collect()
+    }
+
+    fn add(&mut self, at_millis: u64, kind: Kind, prng: &mut Prng) {
+        let [node, other] = [(); 2].map(|()| NodeId(1 + prng.below(self.setup.machines())));
+        let longest = if !self.setup.is_mild && prng.one_in(6) { 25_000 } else { 4_000 };
+        self.steps.push(Step {
+            at_millis,
+            kind,
+            node,
+            at_leader: prng.one_in(3),
+            other,
+            key: u8::try_from(prng.below(KEYS.into())).unwrap_or(0),
+            millis: prng.below(longest),
+            details: prng.below(1 << 16),
+        });
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let Setup { voters, witnesses, spares, groups, election_millis, .. } = self.setup;
+        let most_witnesses =
+            if self.setup.deployment == Deployment::Shards { 0 } else { voters / 2 };
+        let most_groups = if self.setup.deployment == Deployment::Groups { 4 } else { 1 };
+        let Setup { pre_vote, check_quorum, has_leases, sleep_millis, .. } = self.setup;
+        if sleep_millis.is_some() && !(pre_vote && check_quorum) || has_leases && !check_quorum {
+            return Err(
+                "sleep needs `pre_vote` and `check_quorum`, and leases need `check_quorum`"
+                    .to_owned(),
+            );
+        }
+        within("voters", voters, 1, 5)?;
+        within("witnesses", witnesses, 0, most_witnesses)?;
+        within("spares", spares, 0, 2)?;
+        within("groups", groups, 1, most_groups)?;
+        within("election_millis", election_millis, ELECTION_MILLIS_MIN, 600)?;
+        within("millis", self.millis, 0, MILLIS_MAX)
+    }
+
+    fn push(&mut self, step: Step) -> Result<(), String> {
+        let last = self.steps.last().map_or(0, |last| last.at_millis);
+        within("at_millis", step.at_millis, last, self.millis)?;
+        within("node", step.node.get(), 1, self.setup.machines())?;
+        within("other", step.other.get(), 1, self.setup.machines())?;
+        within("key", step.key.into(), 0, u64::from(KEYS) - 1)?;
+        within("millis", step.millis, 0, MILLIS_MAX)?;
+        if !step.kind.occurs_in(&self.setup) {
+            return Err(format!("this setup has no {:?}: remove the step", step.kind));
+        }
+        self.steps.push(step);
+        Ok(())
+    }
+}
+
+fn parse<T: serde::de::DeserializeOwned>(line: &str) -> Result<T, String> {
+    serde_json::from_str(line).map_err(|error| error.to_string())
+}
+
+fn within(name: &str, value: u64, least: u64, most: u64) -> Result<(), String> {
+    let is_within = (least..=most).contains(&value);
+    is_within
+        .then_some(())
+        .ok_or_else(|| format!("`{name}` is {value}, and must be {least} to {most}"))
+}
+
+fn invalid(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}

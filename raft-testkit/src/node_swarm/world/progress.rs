@@ -1,0 +1,251 @@
+//! Progress: a quorum becomes healthy, while everything else stays broken and the load goes on.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::{NodeId, RoleKind};
+use raft_server_groups::Decommission;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::clients::{any_key, append_at_leader};
+use super::engines::KEYS;
+use super::faults::take;
+use super::orders::replace;
+use super::plan::Step;
+use super::setup::Deployment;
+use super::state::{FOR_GOOD, World};
+use super::truth::delay_max;
+
+const COMMITS: &str = "a healthy quorum commits writes";
+/// It allows for a call that still hangs, and for a leader outside of the quorum that is only slow.
+const WRITES_TIME_MAX: Duration = Duration::from_secs(60);
+const STEADY_ROUNDS: usize = 5;
+/// It allows for overload, and for the pauses between snapshots that were refused.
+const TIME_MAX: Duration = Duration::from_secs(180);
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
+
+/// Heals a quorum, gives the other machines the lasting faults, and checks what that quorum has to do.
+pub(super) async fn check(world: &Arc<World>, lasting: &[Step]) -> Option<()> {
+    world.state().is_maintained = false;
+    let Some(mut healthy) = choose(world) else {
+        world.count("runs without a quorum to heal");
+        return None;
+    };
+    world.shared.log(format_args!("{healthy:?} become healthy"));
+    world.count("healthy quorums");
+    let _faults = freeze_others(world, &healthy, lasting);
+    heal(world, &healthy);
+    let reported_by = world.shared.elapsed() + delay_max(&world.setup) + Duration::from_secs(2);
+    if world.setup.is_quiet {
+        world.state().has_load = false;
+        sleep(reported_by - world.shared.elapsed()).await;
+        world.state().has_load = true;
+    }
+    expect(world, &healthy, COMMITS, write_all(world)).await?;
+    // One write may get through between two leaders that cannot stay.
+    let steadily = async {
+        for _ in 0..STEADY_ROUNDS {
+            sleep(world.setup.election_timeout()).await;
+            write_all(world).await;
+        }
+    };
+    expect(world, &healthy, COMMITS, steadily).await?;
+    sleep(reported_by.saturating_sub(world.shared.elapsed())).await;
+    // An operation needs the snapshots and the links of its leader too.
+    let outside = outside_of(world, &healthy);
+    let operations = async {
+        expect(world, &healthy, "operations end or can be aborted", abort_all(world, &healthy))
+            .await?;
+        healthy.insert(world.setup.reserve());
+        heal(world, &healthy);
+        let replaced = replace_voter(world, &healthy);
+        expect(world, &healthy, "a healthy quorum replaces a member", replaced).await?;
+        world.count("replacements by a healthy quorum");
+        expect(world, &healthy, "a healthy quorum splits a shard", split(world)).await?;
+        expect(world, &healthy, COMMITS, write_all(world)).await
+    };
+    tokio::select! { biased; () = stop_leaders(world, outside) => None, ended = operations => ended }
+}
+
+/// Waits for work that needs only these machines. `None` if it takes too long, or if an earlier order has ended their quorum.
+pub(super) async fn expect(
+    world: &World,
+    healthy: &BTreeSet<NodeId>,
+    rule: &str,
+    work: impl Future<Output = ()>,
+) -> Option<()> {
+    let loses_quorum = async {
+        while world.is_quorum(healthy) {
+            sleep(PAUSE).await;
+        }
+        world.count("quorums that an order has ended");
+        check_last_copies(world);
+    };
+    tokio::select! {
+        biased;
+        () = work => return Some(()),
+        () = loses_quorum => return None,
+        () = sleep(if rule == COMMITS && !world.setup.is_overloaded { WRITES_TIME_MAX } else { TIME_MAX }) => {}
+    }
+    let mut observed = format!("{healthy:?} are healthy");
+    for (_, process) in world.processes() {
+        observed.extend(process.host().map(|host| format!("\n{}", host.explain())));
+        for member in process.members() {
+            let Ok(explanation) = timeout(PAUSE, member.explain()).await else { continue };
+            observed += &format!("\ngroup {}: {explanation}", member.identity().group);
+        }
+    }
+    world.shared.violate(rule, &observed);
+    None
+}
+
+/// A quorum may end with a change of the membership. But while the members are there, no witness drops what they need.
+fn check_last_copies(world: &World) {
+    for (group, membership) in world.groups() {
+        let has_all = membership.voters.iter().all(|&it| world.has_data(group, &membership, it));
+        if has_all && !world.serves(group, &membership, &membership.voters) {
+            let observed = format!("no full voter of group {group} continues the log of a witness");
+            world.shared.violate("a witness drops no last copy", &observed);
+        }
+    }
+}
+
+/// Ends all faults of these machines, and of the links between them.
+pub(super) fn heal(world: &World, healthy: &BTreeSet<NodeId>) {
+    world.machines.network.heal_among(healthy);
+    for &node in healthy {
+        world.machines.get(node).heal();
+        world.machines.place(node).down_until = Duration::ZERO;
+        world.machines.host(node).inspect(|host| host.resume());
+    }
+}
+
+/// A quorum from which no machine can be left out.
+fn choose(world: &World) -> Option<BTreeSet<NodeId>> {
+    let mut healthy = Some(world.intact()).filter(|all| world.is_quorum(all))?;
+    let mut order = Vec::from_iter(healthy.iter().copied());
+    order.sort_by_cached_key(|_| world.shared.below(u64::MAX));
+    for node in world.leader(0).filter(|_| world.shared.one_in(2)).into_iter().chain(order) {
+        if healthy.remove(&node) && !world.is_quorum(&healthy) {
+            healthy.insert(node);
+        }
+    }
+    Some(healthy)
+}
+
+fn outside_of(world: &World, healthy: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    (1..=world.setup.machines()).map(NodeId).filter(|it| !healthy.contains(it)).collect()
+}
+
+/// The faults of the other machines last until the result is dropped, and longer.
+fn freeze_others(world: &Arc<World>, healthy: &BTreeSet<NodeId>, lasting: &[Step]) -> JoinSet<()> {
+    let mut outside = outside_of(world, healthy);
+    for &node in &outside {
+        world.machines.get(node).prolong_faults(FOR_GOOD);
+        // Without these two settings, a node with a bad link may depose leaders for ever.
+        if !world.setup.pre_vote || !world.setup.check_quorum {
+            world.stop(node, FOR_GOOD);
+        } else if world.is_absent(node) {
+            world.keep_down(node, FOR_GOOD);
+        }
+    }
+    // Members come first.
+    let groups = world.groups();
+    outside.sort_by_key(|&node| !groups.iter().any(|(_, membership)| membership.is_voter(node)));
+    let millis = u64::try_from(FOR_GOOD.as_millis()).unwrap_or(u64::MAX);
+    let steps = lasting.iter().zip(outside.into_iter().cycle());
+    steps
+        .map(|(step, node)| {
+            world.task(take(Arc::clone(world), Step { node, at_leader: false, millis, ..*step }))
+        })
+        .collect()
+}
+
+async fn stop_leaders(world: &World, outside: Vec<NodeId>) {
+    loop {
+        for &node in &outside {
+            let members = world.process(node).map(|it| it.members()).unwrap_or_default();
+            if members.iter().any(|it| it.leadership().role == RoleKind::Leader) {
+                world.shared.log(format_args!("node {node} leads, and is stopped for good"));
+                world.stop(node, FOR_GOOD);
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Returns when a write to each group has been acknowledged, wherever its leader is.
+pub(super) async fn write_all(world: &World) {
+    let mut written = BTreeSet::new();
+    for key in 0..KEYS {
+        let group = || Some(world.member(world.leader(key)?, key)?.identity().group);
+        if group().is_some_and(|it| !written.insert(it)) {
+            continue;
+        }
+        while append_at_leader(world, key).await.is_none() {
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Returns when the shard of each key is idle at its leader. The target of a merge has the lower keys, and so comes first.
+async fn abort_all(world: &World, healthy: &BTreeSet<NodeId>) {
+    let is_idle = async |key| {
+        let shards = world.shards(world.leader(key).filter(|it| healthy.contains(it))?)?;
+        let aborted = shards.abort(shards.find(&[key])?.group, world.setup.response_time_max());
+        aborted.await.ok().filter(|shard| shard.activity().is_none())
+    };
+    let mut are_idle = world.setup.deployment != Deployment::Shards;
+    while !are_idle {
+        sleep(PAUSE).await;
+        are_idle = true;
+        for key in 0..KEYS {
+            are_idle &= is_idle(key).await.is_some();
+        }
+    }
+}
+
+/// Splits the shard of one key, unless the key is its first.
+async fn split(world: &World) {
+    let key = any_key(world);
+    let is_split = async || {
+        let shards = world.shards(world.leader(key)?)?;
+        let (shard, at) = (shards.find(&[key])?, [key]);
+        let split = shards.split(shard.group, &at, None, world.setup.response_time_max());
+        (key == 0 || shard.keys.start == [key] || split.await.is_ok()).then_some(())
+    };
+    while world.setup.deployment == Deployment::Shards && is_split().await.is_none() {
+        sleep(PAUSE).await;
+    }
+}
+
+/// Replaces a voter of the first key by the reserve: one outside of the quorum, if there is one.
+async fn replace_voter(world: &World, healthy: &BTreeSet<NodeId>) {
+    let (reserve, time) = (world.setup.reserve(), TIME_MAX / 4);
+    let leader = || world.member(world.leader(0).filter(|it| healthy.contains(it))?, 0);
+    let (group, from) = loop {
+        sleep(PAUSE).await;
+        let Some(leader) = leader() else { continue };
+        let voters = leader.committed_membership().voters.clone();
+        if let Some(from) = voters.into_iter().min_by_key(|it| healthy.contains(it)) {
+            break (leader.identity().group, from);
+        }
+    };
+    let decommissions =
+        world.setup.deployment.has_hosts() && (world.setup.witnesses > 0 || world.shared.one_in(2));
+    world
+        .shared
+        .log(format_args!("node {from} is to be replaced; by a decommission: {decommissions}"));
+    let plan = Decommission::new(from).replacements([reserve]);
+    while world.groups().iter().any(|it| it.0 == group && it.1.contains(from)) {
+        sleep(PAUSE).await;
+        let Some(leader) = leader() else { continue };
+        let outcome = match world.machines.host(leader.identity().node).filter(|_| decommissions) {
+            Some(host) => host.decommission(&plan, time).await.map_err(Into::into),
+            None => replace(world, &leader, (from, reserve), time).await,
+        };
+        world.shared.log(format_args!("the replacement returns {outcome:?}"));
+    }
+}

@@ -1,0 +1,186 @@
+//! Runs many seeds.
+
+use std::fs::File;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
+use super::plan::WorldPlan;
+use super::run::{Outcome, run};
+use super::setup::{Deployment, Setup};
+use super::statistics::WorldStatistics;
+use crate::node_swarm::groups::{GroupFailure, GroupStatistics};
+use crate::seeds::{self, simplify};
+use crate::trace::files;
+
+/// How many seeds are tried with a smaller plan: with other random numbers it may fail, too.
+const SHRINKING_SEEDS: u64 = 2;
+
+/// Random runs of every [`Deployment`] under the same faults and orders, in virtual time.
+///
+/// ```
+/// use raft_testkit::node_swarm::WorldSwarm;
+///
+/// assert_eq!(WorldSwarm::of_seeds(0..2).run().count("runs"), 2);
+/// ```
+///
+/// A seed draws one to five voters, witnesses and the settings. Machines leave for good or return from an earlier cluster,
+/// logs are damaged, links are narrow, state machines are overloaded, and operators contradict each other. The rules:
+///
+/// - Each key has one owner, and a linearizable history.
+/// - Neither the library nor its advice deletes a voter.
+/// - A member gives no false all-clear: it reports what the simulator knows to be wrong.
+/// - A healthy quorum commits writes, aborts operations and replaces a member, while everything else stays broken.
+/// - Once the machines are repaired, each member has all writes.
+#[derive(Clone, Debug)]
+pub struct WorldSwarm {
+    seeds: Range<u64>,
+    deployment: Option<Deployment>,
+}
+
+/// A run of a [`WorldSwarm`] in which a rule was violated.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub struct WorldFailure {
+    /// Carrying it out again repeats the run.
+    pub plan: WorldPlan,
+    /// The rule, a colon, and what was observed.
+    pub violation: String,
+    /// The last events of the run, one line each.
+    pub events: Vec<String>,
+}
+
+/// Random runs of three to five hosts whose [shards](raft_server_groups::shards) split, merge and move, in virtual time.
+/// They are the runs of a [`WorldSwarm`] with three voters, in which every fault ends.
+///
+/// Operators begin and abort operations at once, while clients read and write. Hosts have the faults of machines and of
+/// the network, crash before and after the writes of their engines, and lose their disks, also under a clock that is early.
+/// In some runs a machine of an earlier cluster has the same keys. The rules:
+///
+/// - Each key has one owner, and a linearizable history.
+/// - Members agree on their shard, and only faults stop them.
+/// - Moves keep the number of voters, at every step.
+/// - After the faults all operations end, and each host has exactly the shards that name it, with all their writes.
+#[derive(Clone, Debug)]
+pub struct ShardSwarm {
+    seeds: Range<u64>,
+}
+
+impl WorldSwarm {
+    /// One run for each of these seeds.
+    #[must_use]
+    pub const fn of_seeds(seeds: Range<u64>) -> Self {
+        Self { seeds, deployment: None }
+    }
+
+    /// Gives every run this deployment.
+    #[must_use]
+    pub const fn deployment(mut self, deployment: Deployment) -> Self {
+        self.deployment = Some(deployment);
+        self
+    }
+
+    /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.
+    ///
+    /// # Panics
+    /// If a seed fails, with its last events.
+    #[must_use]
+    pub fn run(&self) -> WorldStatistics {
+        match self.search() {
+            (statistics, None) => statistics,
+            (_, Some(failure)) => panic!("{failure}"),
+        }
+    }
+
+    /// Runs the seeds until one fails. Returns the statistics of the runs, and the lowest seed that failed.
+    #[must_use]
+    pub fn search(&self) -> (WorldStatistics, Option<WorldFailure>) {
+        search(&self.seeds, |seed| match self.deployment {
+            Some(deployment) => WorldPlan::of_deployment(seed, deployment),
+            None => WorldPlan::of_seed(seed),
+        })
+    }
+
+    /// Carries out a plan. Equal plans have equal runs.
+    ///
+    /// # Errors
+    /// A rule is violated.
+    pub fn carry_out(plan: WorldPlan) -> Result<WorldStatistics, Box<WorldFailure>> {
+        let (statistics, failure) = carry_out(plan);
+        failure.map_or(Ok(statistics), |failure| Err(failure.into()))
+    }
+}
+
+impl WorldFailure {
+    /// Finds a run with fewer steps that violates the same rule. It takes up to some minutes.
+    #[must_use]
+    pub fn shrink(self) -> Self {
+        let rule = |failure: &Self| failure.violation.split(':').next().map(str::to_owned);
+        let without = |failure: &Self, part| {
+            let mut smaller = failure.plan.clone();
+            smaller.steps.drain(part);
+            (0..SHRINKING_SEEDS).find_map(|further| {
+                let plan =
+                    WorldPlan { seed: smaller.seed.wrapping_add(further), ..smaller.clone() };
+                carry_out(plan).1.filter(|other| rule(other) == rule(failure))
+            })
+        };
+        simplify(self, |failure| failure.plan.steps.len(), without)
+    }
+
+    /// Writes the plan into the directory `traces/failures` of cargo's target directory, and returns its path.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save(&self) -> io::Result<PathBuf> {
+        let directory = files::directory().join("failures");
+        fs::create_dir_all(&directory)?;
+        let path = directory.join(format!("world_seed_{}.plan", self.plan.seed));
+        self.plan.write(&mut File::create(&path)?)?;
+        Ok(path)
+    }
+}
+
+impl fmt::Display for WorldFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self { plan, violation, events }, features) =
+            (self, Vec::from_iter(self.plan.setup.features()));
+        writeln!(f, "seed {} fails with {} steps: {violation}", plan.seed, plan.steps.len())?;
+        writeln!(f, "it has {}\nthe last events:", features.join(", "))?;
+        events.iter().try_for_each(|event| writeln!(f, "{event}"))
+    }
+}
+
+impl ShardSwarm {
+    /// One run for each of these seeds.
+    #[must_use]
+    pub const fn of_seeds(seeds: Range<u64>) -> Self {
+        Self { seeds }
+    }
+
+    /// Runs the seeds until one fails. Returns the statistics, and the lowest seed that failed, without traces.
+    #[must_use]
+    pub fn search(&self) -> (GroupStatistics, Option<GroupFailure>) {
+        let (statistics, failure) = search(&self.seeds, |seed| WorldPlan::draw(seed, Setup::mild));
+        let failure = failure.map(|WorldFailure { plan, violation, events }| GroupFailure {
+            seed: plan.seed,
+            group: None,
+            violation,
+            events,
+            traces: Vec::new(),
+        });
+        (GroupStatistics(statistics.counts), failure)
+    }
+}
+
+fn search(
+    seeds: &Range<u64>,
+    plan: impl Fn(u64) -> WorldPlan + Sync,
+) -> (WorldStatistics, Option<WorldFailure>) {
+    seeds::search(seeds, |seed| carry_out(plan(seed)), WorldStatistics::merge)
+}
+
+fn carry_out(plan: WorldPlan) -> (WorldStatistics, Option<WorldFailure>) {
+    let Outcome { statistics, violation, events } = run(&plan);
+    (statistics, violation.map(|violation| WorldFailure { plan, violation, events }))
+}

@@ -1,0 +1,254 @@
+//! Compares what members say and do with what the simulator knows, during the faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use raft_core::{GroupId, LogIndex, Membership, NodeId, RoleKind};
+use raft_server_groups::HostReport;
+use raft_server_groups::shards::Shard;
+use raft_server_node::{NodeHandle, Problem, ProblemKind};
+use tokio::time::{sleep, timeout};
+
+use super::ledger::ONE_OWNER;
+use super::setup::{RESERVE_BYTES, Setup};
+use super::state::World;
+use crate::node_swarm::process::Process;
+
+/// What the simulator knows about a member, and what the member therefore has to report.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Trouble {
+    /// It hears no quorum, so it is not ready.
+    NoQuorum,
+    /// No membership names it.
+    Removed,
+    LowOnSpace,
+    /// Its disk or its state machine has work, and stays at this entry.
+    Stuck(LogIndex),
+    /// It leads, and this voter does not run, is cut off or has lost its data.
+    AbsentVoter(NodeId),
+    /// It leads, and the witnesses can bring no second full voter up to date.
+    OneFullCopy,
+}
+
+/// How long a member may hide a trouble. Clocks run at half the rate, and the network repeats messages 5 s late.
+pub(super) fn delay_max(setup: &Setup) -> Duration {
+    20 * setup.election_timeout() + Duration::from_secs(5)
+}
+
+/// Returns at the first violation of any rule.
+pub(super) async fn watch(world: &World) {
+    let mut descriptions = BTreeMap::new();
+    while world.shared.violation().is_none() {
+        sleep(Duration::from_millis(100)).await;
+        for (node, process) in world.processes() {
+            if let Process::Shards(_, shards) = &process {
+                check_shards(world, node, &shards.list(), &mut descriptions);
+            }
+            check_deletions(world, node, &process);
+            if let Some(work) = world.machines.get(node).skipped_work() {
+                world.shared.violate(
+                    "a skipped review would have done nothing",
+                    &format!("one on host {node} {work}"),
+                );
+            }
+        }
+    }
+}
+
+/// Asks the members that are in trouble for their problems, for as long as the run lasts.
+pub(super) async fn watch_reports(world: &World) {
+    let mut hidden_since = BTreeMap::new();
+    loop {
+        sleep(Duration::from_millis(500)).await;
+        let (now, mut hidden) = (world.shared.elapsed(), BTreeMap::new());
+        for (node, process) in world.processes().into_iter().filter(|it| !world.is_absent(it.0)) {
+            for member in process.members() {
+                let (troubles, group) = (troubles_of(world, &member), member.identity().group);
+                if troubles.is_empty() {
+                    continue;
+                }
+                let Some(problems) = problems_of(&process, &member).await else { continue };
+                world.count("reports of members in trouble");
+                for trouble in troubles.into_iter().filter(|it| !it.is_among(&problems)) {
+                    let since = hidden_since.get(&(node, group, trouble)).copied().unwrap_or(now);
+                    hidden.insert((node, group, trouble), since);
+                    if now - since > delay_max(&world.setup) {
+                        let explanation = member.explain().await;
+                        let observed = format!(
+                            "node {node} of group {group} has {trouble:?}, and reports {problems:?}\n{explanation}"
+                        );
+                        world.shared.violate(trouble.rule(), &observed);
+                    }
+                }
+            }
+        }
+        hidden_since = hidden;
+    }
+}
+
+/// Asks whether a member may be stopped; a host is asked about itself. Returns the machine after a yes.
+pub(super) async fn ask_may_stop(
+    world: &World,
+    asked: &NodeHandle,
+    about: NodeId,
+) -> Option<NodeId> {
+    let process = world.process(asked.identity().node)?;
+    let node = if process.host().is_some() { asked.identity().node } else { about };
+    let remaining = |group| {
+        let mut others = heard_by(world, asked.identity().node);
+        others.remove(&node);
+        let needs = |it: &Membership| {
+            it.is_voter(node)
+                && world.has_data(group, it, node)
+                && !world.serves(group, it, &others)
+        };
+        !world.memberships(group).iter().all(|it| needs(it))
+    };
+    let mut needed = Vec::from_iter(process.members().iter().map(|it| it.identity().group));
+    let verdict = async {
+        match process.host() {
+            Some(host) => host.may_stop().await,
+            None => asked.may_stop(node).await,
+        }
+    };
+    let looking = async {
+        loop {
+            needed.retain(|&group| !remaining(group));
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let verdict =
+        tokio::select! { biased; () = looking => return None, verdict = verdict => verdict };
+    if let Some(group) = needed.iter().find(|&&it| verdict.is_yes() && !remaining(it)) {
+        let observed = format!("group {group} needs node {node}, but the answer is {verdict}");
+        world.shared.violate("a member may be stopped only if a quorum remains", &observed);
+    }
+    verdict.is_yes().then_some(node)
+}
+
+impl Trouble {
+    const fn rule(self) -> &'static str {
+        match self {
+            Self::NoQuorum => "a member without a quorum is not ready",
+            Self::Removed => "a removed member reports a problem",
+            Self::LowOnSpace => "a member that is low on space reports that",
+            Self::Stuck(_) => "a member that is stuck reports a problem",
+            Self::AbsentVoter(_) => "a leader reports a voter that is missing",
+            Self::OneFullCopy => "a leader reports its last full copy",
+        }
+    }
+
+    fn is_among(self, problems: &[Problem]) -> bool {
+        problems.iter().any(|it| match self {
+            Self::NoQuorum => it.kind.fails_readiness(),
+            Self::Removed | Self::Stuck(_) => true,
+            Self::LowOnSpace => {
+                it.kind <= ProblemKind::DiskStalled || it.kind == ProblemKind::Stalled
+            }
+            Self::AbsentVoter(voter) => it.node == Some(voter) || it.kind.fails_readiness(),
+            Self::OneFullCopy => it.kind == ProblemKind::OneFullCopy || it.kind.fails_readiness(),
+        })
+    }
+}
+
+fn troubles_of(world: &World, member: &NodeHandle) -> Vec<Trouble> {
+    let (node, group) = (member.identity().node, member.identity().group);
+    let (possible, own) =
+        (world.memberships(group), member.membership().borrow().membership.clone());
+    if possible.is_empty() || world.ledger().state().facts.merged.contains(&group) {
+        return Vec::new();
+    }
+    let heard = heard_by(world, node);
+    let hears_quorum = |it: &Membership| {
+        it.is_quorum(|voter| heard.contains(&voter) && world.has_data(group, it, voter))
+    };
+    let free_bytes = world.machines.get(node).faults().free_bytes;
+    let leads = member.leadership().role == RoleKind::Leader;
+    let is_missing = |it| !heard.contains(&it) || !world.has_data(group, &own, it);
+    // A leader learns of a lost disk only from its successor.
+    let is_successor =
+        |it| world.process(it).and_then(|it| it.member(group)).is_some() && !world.is_absent(it);
+    let is_linked =
+        |it| !world.machines.network.is_cut(it, node) && !world.machines.network.is_cut(node, it);
+    let wiped = BTreeSet::from_iter(
+        own.full_voters()
+            .filter(|&it| is_successor(it) && is_linked(it) && !world.has_data(group, &own, it)),
+    );
+    let copies = world.ledger().state().facts.full_copies(group, &own, |it| !wiped.contains(&it));
+    let waits = world.ledger().state().facts.waits((group, node, member.identity().incarnation));
+    // Without the check of the quorum, a leader keeps its role and its followers.
+    let is_led = !world.setup.check_quorum
+        && member.leadership().leader.is_some_and(|it| heard.contains(&it));
+    let troubles = [
+        (
+            !is_led && !hears_quorum(&own) && !possible.iter().any(|it| hears_quorum(it)),
+            Trouble::NoQuorum,
+        ),
+        (!possible.iter().any(|it| it.contains(node)), Trouble::Removed),
+        (free_bytes.is_some_and(|it| it < RESERVE_BYTES), Trouble::LowOnSpace),
+        (leads && own.has_witnesses() && !member.is_witness() && copies < 2, Trouble::OneFullCopy),
+    ];
+    let absent = own.voters.iter().filter(|&&it| leads && is_missing(it));
+    let troubles = troubles.into_iter().filter_map(|(has, trouble)| has.then_some(trouble));
+    let stuck = waits.into_iter().flatten().filter(|_| world.machines.get(node).hangs());
+    troubles
+        .chain(stuck.map(Trouble::Stuck))
+        .chain(absent.map(|&it| Trouble::AbsentVoter(it)))
+        .collect()
+}
+
+/// As an operator gets them. `None` if the member says that it does not know.
+async fn problems_of(process: &Process, member: &NodeHandle) -> Option<Vec<Problem>> {
+    let Some(host) = process.host() else {
+        return timeout(Duration::from_secs(2), member.own_problems()).await.ok();
+    };
+    let HostReport { groups, is_low_on_space, .. } = host.report().await;
+    let mut report = groups.into_iter().find(|it| it.group == member.identity().group)?.member?;
+    report
+        .problems
+        .extend(is_low_on_space.then(|| Problem::new(ProblemKind::LowOnSpace, "of the host")));
+    report.is_current.then_some(report.problems)
+}
+
+/// The machines that run, and from which a path leads to this one.
+fn heard_by(world: &World, node: NodeId) -> BTreeSet<NodeId> {
+    let (mut heard, mut open) = (BTreeSet::from([node]), vec![node]);
+    while let Some(to) = open.pop() {
+        let sends =
+            |&from: &NodeId| !world.is_absent(from) && !world.machines.network.is_cut(from, to);
+        open.extend(world.machines.ids().into_iter().filter(sends).filter(|&it| heard.insert(it)));
+    }
+    heard
+}
+
+/// The library deletes no member that votes.
+fn check_deletions(world: &World, node: NodeId, process: &Process) {
+    let Some(host) = process.host() else { return };
+    for (group, membership) in world.groups().into_iter().filter(|it| host.is_destroyed(it.0)) {
+        let has_run = |pinned| world.ledger().state().facts.has_run((group, node, pinned));
+        if membership.is_voter(node)
+            && membership.incarnation(node).is_some_and(has_run)
+            && world.has_data(group, &membership, node)
+        {
+            let observed = format!("host {node} has deleted its member of group {group}");
+            world.shared.violate("the library deletes no voter", &observed);
+        }
+    }
+}
+
+type Descriptions = BTreeMap<(GroupId, LogIndex), Shard>;
+
+fn check_shards(world: &World, node: NodeId, shards: &[Shard], known: &mut Descriptions) {
+    for shard in shards {
+        let overlaps = |it: &&Shard| it.group != shard.group && it.keys.contains(&shard.keys.start);
+        if let Some(other) = shards.iter().find(overlaps) {
+            world.shared.violate(ONE_OWNER, &format!("host {node} has {shard:?} and {other:?}"));
+        }
+        let first = known.entry((shard.group, shard.version)).or_insert_with(|| shard.clone());
+        if first != shard {
+            world
+                .shared
+                .violate("members agree on their shard", &format!("{first:?} and {shard:?}"));
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Every deployment under the same faults, in virtual time.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+
+use raft_testkit::node_swarm::{Deployment, WorldPlan, WorldSwarm};
+
+fn text_of(plan: &WorldPlan) -> String {
+    let mut text = Vec::new();
+    plan.write(&mut text).unwrap();
+    String::from_utf8(text).unwrap()
+}
+
+#[test]
+fn every_deployment_keeps_the_rules_during_the_faults() {
+    let statistics = WorldSwarm::of_seeds(0..60).run();
+    for kind in [
+        "admissions of successors",
+        "damaged logs that were refused",
+        "machines of earlier clusters",
+        "merges",
+        "moves",
+        "repeated commands",
+        "replacements by a healthy quorum",
+        "reports of members in trouble",
+    ] {
+        assert!(statistics.count(kind) > 0, "no {kind} in\n{statistics}");
+    }
+    // An excuse must not take the place of a rule.
+    assert!(statistics.count("replacements by a healthy quorum") >= 50, "{statistics}");
+    assert!(statistics.count("settled runs") >= 55, "{statistics}");
+}
+
+#[test]
+fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
+    let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();
+    let count = |name: &str| pairs.iter().find(|it| it.0 == name).map(|it| it.1);
+    assert!(count("single nodes: Crash") > Some(0));
+    assert_eq!(count("shards: Split"), Some(0));
+    assert_eq!((count("single nodes: Split"), count("leases: ClockJump")), (None, None));
+}
+
+#[test]
+fn written_plan_repeats_its_run() {
+    for plan in (0..4).map(WorldPlan::of_seed) {
+        let as_windows_saves_it = format!("\u{feff}{}\r\n", text_of(&plan).replace('\n', "\r\n"));
+        let read = WorldPlan::read(&mut as_windows_saves_it.as_bytes()).unwrap();
+        assert_eq!(read, plan);
+        assert_eq!(WorldSwarm::carry_out(read).unwrap(), WorldSwarm::carry_out(plan).unwrap());
+    }
+}
+
+#[test]
+fn wrong_plan_is_refused_with_its_line() {
+    let text = text_of(&WorldPlan::of_seed(0));
+    let first = text.lines().next().unwrap();
+    let step = |kind: &str, node: u64| {
+        format!(
+            r#"{first}
+{{"at_millis":0,"kind":"{kind}","node":{node},"at_leader":false,"other":1,"key":0,"millis":1,"details":0}}"#
+        )
+    };
+    assert!(WorldPlan::read(&mut step("crash", 1).as_bytes()).is_ok());
+    for (text, expected) in [
+        (String::new(), "at least one line"),
+        (first.replace(r#""groups":1"#, r#""groups":0"#), "line 1: `groups` is 0"),
+        (step("crash", 9), "line 2: `node` is 9"),
+        (step("split", 1), "line 2: this setup has no Split"),
+        (step("flood", 1), "line 2: unknown variant"),
+    ] {
+        let error = WorldPlan::read(&mut text.as_bytes()).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
