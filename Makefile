@@ -214,9 +214,9 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 	CRASH_LOOP_ROUNDS=$(ROUNDS) $(CARGO) test -p raft-server -p same-features --test main -- \
 		--nocapture --exact process::crash_loop::no_acknowledged_write_is_lost
 
-chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw
+chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; EARLIER is the program of a release to mix in
 	$(CARGO) build --workspace --bin chaos
-	"$(TARGET_DIR)/debug/chaos" --server "$(SERVER)" --minutes $(MINUTES)
+	"$(TARGET_DIR)/debug/chaos" --server "$(SERVER)" --minutes $(MINUTES) $(if $(EARLIER),--earlier "$(EARLIER)")
 
 witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each figure; takes BENCH_ARGS
 	$(CARGO) build --workspace --bin witnesses

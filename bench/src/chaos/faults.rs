@@ -43,7 +43,9 @@ impl Faults {
                 self.disturb_links(kind, rng, lasts).await;
                 Ok(())
             }
-            FaultKind::Kill | FaultKind::Pause => self.interrupt(kind, rng, lasts).await,
+            FaultKind::Kill | FaultKind::Pause | FaultKind::OtherRelease => {
+                self.interrupt(kind, rng, lasts).await
+            }
             FaultKind::SlowDisk => {
                 self.damage_machine(kind, MachineFault::SlowSyncs, rng, lasts).await
             }
@@ -59,7 +61,8 @@ impl Faults {
             FaultKind::Transfer => self.operators.transfer(&self.timeline, rng).await,
             FaultKind::Addition => self.operators.add(&self.timeline).await,
             FaultKind::Removal => self.operators.remove(&self.timeline, rng).await,
-            FaultKind::Replacement => self.operators.replace(&self.timeline, rng).await,
+            FaultKind::Replacement => self.operators.replace(&self.timeline, rng, None).await,
+            FaultKind::Damage => self.operators.replace(&self.timeline, rng, Some(lasts)).await,
         }
     }
 
@@ -92,8 +95,11 @@ impl Faults {
         let Some(node) = self.nodes.reserve_member(rng).await else { return Ok(()) };
         let place = node.place;
         let interruption = async {
-            if kind == FaultKind::Kill {
+            if kind != FaultKind::Pause {
                 self.nodes.kill(place).await?;
+                if kind == FaultKind::OtherRelease {
+                    self.nodes.change_release(place);
+                }
                 sleep(lasts).await;
                 self.nodes.start(place).await
             } else {

@@ -57,7 +57,9 @@ impl LinkFault {
             | FaultKind::Transfer
             | FaultKind::Addition
             | FaultKind::Removal
-            | FaultKind::Replacement => return None,
+            | FaultKind::Replacement
+            | FaultKind::Damage
+            | FaultKind::OtherRelease => return None,
         };
         let mut nodes = nodes.to_vec();
         rng.shuffle(&mut nodes);

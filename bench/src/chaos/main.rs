@@ -7,6 +7,7 @@
 #![expect(clippy::print_stdout, reason = "the program prints what it does and finds")]
 
 mod clients;
+mod damage;
 mod etcd;
 mod faults;
 mod links;
@@ -46,6 +47,9 @@ struct Args {
     /// Program of the nodes [default: raft-server beside this program]
     #[arg(long)]
     server: Option<PathBuf>,
+    /// Program of release 0.1.3 or a later one. Half of the nodes begin with it, and all are upgraded and rolled back
+    #[arg(long)]
+    earlier: Option<PathBuf>,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -54,12 +58,15 @@ fn main() -> anyhow::Result<ExitCode> {
     println!("chaos: --seed {seed} --minutes {} --clients {}", args.minutes, args.clients);
     let time = Duration::try_from_secs_f64(args.minutes * 60.0)?;
     let parameters = Parameters { seed, time, clients: args.clients };
+    if let Some(earlier) = &args.earlier {
+        anyhow::ensure!(earlier.is_file(), "--earlier {} is no file", earlier.display());
+    }
     let temporary = tempfile::Builder::new().prefix("raft-chaos-").tempdir()?;
 
     let runtime = tokio::runtime::Runtime::new()?;
     let ended = runtime.block_on(async {
         tokio::select! {
-            finished = run::run(parameters, args.server, temporary.path()) => finished.map(Some),
+            finished = run::run(parameters, args.server, args.earlier, temporary.path()) => finished.map(Some),
             interrupted = interruption() => interrupted.map(|()| None),
         }
     });

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,12 +25,16 @@ use crate::recordings::Recordings;
 const STATUS_TIME_MAX: Duration = Duration::from_millis(300);
 /// The exit code of a node whose disk has failed.
 const EXIT_STORAGE: i32 = 74;
+/// The exit code of a node whose data is another node's, or has an unknown format.
+const EXIT_CONFIGURATION: i32 = 78;
+/// The place of the witness. It is the first node that is added.
+pub(crate) const WITNESS: usize = 3;
 
 /// The nodes of a cluster, by their places from zero.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     testbed: AsyncMutex<Testbed>,
-    machines: Option<MachineFaults>,
+    programs: Programs,
     client: Client,
     nodes: Vec<NodeAddresses>,
     /// For each node, held by the fault that acts upon its process.
@@ -37,7 +42,18 @@ pub(crate) struct Nodes {
     members: Mutex<BTreeSet<usize>>,
     /// The nodes whose disks have failed, so that their processes may end.
     failed_disks: Mutex<BTreeSet<usize>>,
+    /// The nodes with a damaged file, which may refuse to run.
+    damaged: Mutex<BTreeSet<usize>>,
     recordings: Recordings,
+}
+
+/// How each node is started.
+#[derive(Debug)]
+struct Programs {
+    machines: Option<MachineFaults>,
+    earlier: Option<PathBuf>,
+    /// The nodes that run the earlier release, if there is one.
+    not_upgraded: Mutex<BTreeSet<usize>>,
 }
 
 /// Where a node is reached.
@@ -66,11 +82,14 @@ impl Nodes {
     pub(crate) async fn start_members(
         mut cluster: Cluster,
         machines: Option<MachineFaults>,
+        earlier: Option<PathBuf>,
         recordings: Recordings,
     ) -> anyhow::Result<Self> {
         let members = 0..usize::try_from(cluster.setup().nodes)?;
+        let not_upgraded = Mutex::new((0..cluster.ids().count()).step_by(2).collect());
+        let programs = Programs { machines, earlier, not_upgraded };
         for place in members.clone() {
-            spawn(&mut cluster, machines.as_ref(), place, &["--bootstrap"]);
+            programs.spawn(&mut cluster, place, &["--bootstrap"]);
         }
         let addresses = |node| NodeAddresses {
             peer: cluster.ports(node).peer.to_string(),
@@ -84,8 +103,9 @@ impl Nodes {
             faults: cluster.ids().map(|_| Arc::default()).collect(),
             members: Mutex::new(members.collect()),
             failed_disks: Mutex::default(),
+            damaged: Mutex::default(),
             recordings,
-            machines,
+            programs,
             testbed: AsyncMutex::new(Testbed::of(cluster).await?),
         })
     }
@@ -93,6 +113,11 @@ impl Nodes {
     /// The present members, as far as the operators know.
     pub(crate) fn members(&self) -> Vec<usize> {
         lock(&self.members).iter().copied().collect()
+    }
+
+    /// The members without the witness.
+    pub(crate) fn full_members(&self) -> Vec<usize> {
+        self.members().into_iter().filter(|&place| place != WITNESS).collect()
     }
 
     pub(crate) fn add_member(&self, place: usize) {
@@ -105,6 +130,10 @@ impl Nodes {
 
     pub(crate) fn addresses(&self, place: usize) -> &NodeAddresses {
         &self.nodes[place]
+    }
+
+    pub(crate) fn data_directory(&self, place: usize) -> &Path {
+        &self.nodes[place].data_directory
     }
 
     /// Reserves a member for a fault, half of the time the leader. `None` while other faults act upon all of
@@ -165,11 +194,33 @@ impl Nodes {
         Ok(())
     }
 
+    /// Stops a node in order if it runs.
+    pub(crate) async fn shut_down(&self, place: usize) -> anyhow::Result<()> {
+        let mut testbed = self.testbed.lock().await;
+        if self.is_running(&mut testbed.cluster, place)? {
+            testbed.end(id_of(place).get(), Signal::TERM).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether there are two releases.
+    pub(crate) const fn has_earlier_release(&self) -> bool {
+        self.programs.earlier.is_some()
+    }
+
+    /// From its next start on, a node runs the other release.
+    pub(crate) fn change_release(&self, place: usize) {
+        let mut not_upgraded = lock(&self.programs.not_upgraded);
+        if !not_upgraded.remove(&place) {
+            not_upgraded.insert(place);
+        }
+    }
+
     /// Starts a node unless it runs.
     pub(crate) async fn start(&self, place: usize) -> anyhow::Result<()> {
         let cluster = &mut self.testbed.lock().await.cluster;
         if !self.is_running(cluster, place)? {
-            spawn(cluster, self.machines.as_ref(), place, &[]);
+            self.programs.spawn(cluster, place, &[]);
         }
         Ok(())
     }
@@ -195,6 +246,7 @@ impl Nodes {
     pub(crate) async fn wipe(&self, place: usize) -> anyhow::Result<()> {
         let cluster = &mut self.testbed.lock().await.cluster;
         ensure!(!self.is_running(cluster, place)?, "the node runs");
+        lock(&self.damaged).remove(&place);
         Ok(fs::remove_dir_all(&self.nodes[place].data_directory)?)
     }
 
@@ -216,6 +268,11 @@ impl Nodes {
         lock(&self.failed_disks).insert(place);
     }
 
+    /// Notes that a node may refuse its data, until that is removed.
+    pub(crate) fn expect_refusal(&self, place: usize) {
+        lock(&self.damaged).insert(place);
+    }
+
     pub(crate) fn expect_working_disks(&self) {
         lock(&self.failed_disks).clear();
     }
@@ -224,18 +281,26 @@ impl Nodes {
     fn is_running(&self, cluster: &mut Cluster, place: usize) -> anyhow::Result<bool> {
         let node = id_of(place).get();
         if let Some(status) = cluster.wait(node, Duration::ZERO) {
-            let is_expected =
-                status.code() == Some(EXIT_STORAGE) && lock(&self.failed_disks).contains(&place);
+            let is_damaged = lock(&self.damaged).contains(&place);
+            let is_expected = match status.code() {
+                Some(EXIT_STORAGE) => is_damaged || lock(&self.failed_disks).contains(&place),
+                code => is_damaged && code == Some(EXIT_CONFIGURATION),
+            };
             ensure!(is_expected, "node {node} has ended by itself: {status}");
         }
         Ok(cluster.running().any(|running| running == node))
     }
 }
 
-fn spawn(cluster: &mut Cluster, machines: Option<&MachineFaults>, place: usize, flags: &[&str]) {
-    let mut command = cluster.serve(id_of(place).get());
-    machines.inspect(|machines| machines.apply_to(&mut command, place));
-    cluster.spawn(id_of(place).get(), command.args(flags));
+impl Programs {
+    fn spawn(&self, cluster: &mut Cluster, place: usize, flags: &[&str]) {
+        let serve = cluster.serve(id_of(place).get());
+        let earlier = self.earlier.as_ref().filter(|_| lock(&self.not_upgraded).contains(&place));
+        let mut command = Command::new(earlier.unwrap_or(&cluster.setup().server));
+        command.args(serve.get_args()).args(flags).stdin(Stdio::null());
+        self.machines.as_ref().inspect(|machines| machines.apply_to(&mut command, place));
+        cluster.spawn(id_of(place).get(), &mut command);
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -11,14 +11,16 @@ use fastrand::Rng;
 use raft_server::kv::client::Client;
 use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipMember, MembershipReport};
 use tokio::sync::Mutex;
+use tokio::time::sleep;
 
-use crate::nodes::{Nodes, id_of};
+use crate::damage::damage_a_file;
+use crate::nodes::{Nodes, WITNESS, id_of};
 use crate::schedule::FaultKind;
 use crate::timeline::Timeline;
 
 /// The most time for one change, faults included.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(90);
-/// A cluster keeps at least so many members.
+/// A cluster keeps at least so many full members.
 const MEMBERS_MIN: usize = 3;
 
 /// The operators of a cluster. They change its membership one after the other.
@@ -71,7 +73,7 @@ impl Operators {
     /// Removes a member and its data, unless there are few members.
     pub(crate) async fn remove(&self, timeline: &Timeline, rng: &mut Rng) -> anyhow::Result<()> {
         let _changing = self.changing.lock().await;
-        if self.nodes.members().len() <= MEMBERS_MIN {
+        if self.nodes.full_members().len() <= MEMBERS_MIN {
             return Ok(());
         }
         let Some(node) = self.nodes.reserve_member(rng).await else { return Ok(()) };
@@ -86,8 +88,14 @@ impl Operators {
         timeline.during(FaultKind::Removal, &format!("node {}", id_of(place)), removal).await
     }
 
-    /// Removes the data of a member, and has the cluster admit the node again.
-    pub(crate) async fn replace(&self, timeline: &Timeline, rng: &mut Rng) -> anyhow::Result<()> {
+    /// Removes the data of a member, and has the cluster admit the node again. With `damaged_for`, the member first gets
+    /// that time to serve from a damaged file.
+    pub(crate) async fn replace(
+        &self,
+        timeline: &Timeline,
+        rng: &mut Rng,
+        damaged_for: Option<Duration>,
+    ) -> anyhow::Result<()> {
         let _changing = self.changing.lock().await;
         let Some(node) = self.nodes.reserve_member(rng).await else { return Ok(()) };
         let place = node.place;
@@ -97,6 +105,14 @@ impl Operators {
             let pinned =
                 || async { self.membership().await.filter(|it| it.members.iter().all(is_pinned)) };
             until(CHANGE_TIME_MAX, pinned).await.context("a member has no known incarnation")?;
+            if let Some(time) = damaged_for {
+                // After a crash, damage to the last write looks like a write that was never completed.
+                self.nodes.shut_down(place).await?;
+                timeline.note(&damage_a_file(self.nodes.data_directory(place), rng)?);
+                self.nodes.expect_refusal(place);
+                self.nodes.start(place).await?;
+                sleep(time).await;
+            }
             self.nodes.kill(place).await?;
             self.nodes.wipe(place).await?;
             self.nodes.start(place).await?;
@@ -111,7 +127,8 @@ impl Operators {
             self.promote(place).await
         };
         let details = format!("node {}", id_of(place));
-        timeline.during(FaultKind::Replacement, &details, replacement).await
+        let kind = if damaged_for.is_some() { FaultKind::Damage } else { FaultKind::Replacement };
+        timeline.during(kind, &details, replacement).await
     }
 
     async fn promote(&self, place: usize) -> anyhow::Result<()> {
@@ -135,8 +152,14 @@ impl Operators {
             if is_made(&report) {
                 return Some(());
             }
-            let request = self.client.change_membership(change.clone(), Some(report.version));
-            let error = request.await.err()?.to_string();
+            let (change, version) = (change.clone(), Some(report.version));
+            let made = if matches!(change, MemberChange::Add { node, .. } if node == id_of(WITNESS))
+            {
+                self.client.add_witness(change, version).await
+            } else {
+                self.client.change_membership(change, version).await
+            };
+            let error = made.err()?.to_string();
             *last_error.lock().await = error;
             None
         };

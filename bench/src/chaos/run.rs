@@ -16,7 +16,7 @@ use crate::clients::{self, RecordedClient};
 use crate::etcd::{self, EtcdClients, Observations};
 use crate::faults::Faults;
 use crate::links::DisturbedLinks;
-use crate::nodes::Nodes;
+use crate::nodes::{Nodes, WITNESS, id_of};
 use crate::operators::Operators;
 use crate::record::{Call, Recorder};
 use crate::recordings::Recordings;
@@ -26,7 +26,7 @@ use crate::timeline::{PastFault, Timeline};
 
 /// The members at first, and the nodes that can be added.
 const MEMBERS: usize = 3;
-const SPARES: usize = 2;
+const SPARES: usize = 3;
 const CALL_TIME_MAX: Duration = Duration::from_secs(3);
 /// The log keeps little, so that a node that was away for a second needs a snapshot.
 const SMALL_LOG: &str = "compaction_kept_entries = 100\ncompaction_kept_bytes = \"32KiB\"\n\
@@ -60,10 +60,11 @@ pub(crate) struct Finished {
     pub(crate) recordings: Vec<PathBuf>,
 }
 
-/// Runs a cluster in a directory, with this program or that of this build.
+/// Runs a cluster in a directory, with this program or that of this build, and perhaps that of an earlier release.
 pub(crate) async fn run(
     parameters: Parameters,
     server: Option<PathBuf>,
+    earlier: Option<PathBuf>,
     directory: &Path,
 ) -> anyhow::Result<Finished> {
     let Parameters { seed, time, clients } = parameters;
@@ -72,8 +73,9 @@ pub(crate) async fn run(
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
         .inspect_err(|error| println!("without faults of machines: {error:#}"))
         .ok();
+    let witnesses = format!("witnesses = [{}]\n", id_of(WITNESS));
     let cluster = Cluster::new(Setup {
-        settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
+        settings: [&witnesses, SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
         has_etcd_port: true,
         nodes: MEMBERS as u64,
         spares: SPARES as u64,
@@ -83,8 +85,10 @@ pub(crate) async fn run(
     let _proxies = LoopbackProxies::start_with(&cluster.routes(), Arc::clone(&links) as _).await?;
 
     let recorder = Arc::new(Recorder::new(begun));
+    let mut full_members = cluster.endpoints();
+    full_members.remove(WITNESS);
     let recorded = |retry| {
-        let client = cluster.client_with(cluster.endpoints(), retry, CALL_TIME_MAX);
+        let client = cluster.client_with(full_members.clone(), retry, CALL_TIME_MAX);
         RecordedClient { client, recorder: Arc::clone(&recorder) }
     };
     let retries = [Retry::ExactlyOnce, Retry::WhenSafe].into_iter().cycle().take(clients);
@@ -92,7 +96,8 @@ pub(crate) async fn run(
     let probe = recorded(Retry::ExactlyOnce);
     let operator = cluster.client_with(cluster.endpoints(), Retry::WhenSafe, CALL_TIME_MAX);
     let recordings = Recordings::new(directory.join("recordings"));
-    let nodes = Arc::new(Nodes::start_members(cluster, machines.clone(), recordings).await?);
+    let nodes =
+        Arc::new(Nodes::start_members(cluster, machines.clone(), earlier, recordings).await?);
     let operators = Arc::new(Operators::new(Arc::clone(&nodes), operator));
     let timeline = Arc::new(Timeline::new(begun, &directory.join("faults.log"))?);
     let faults = Faults { nodes, links, machines, operators, timeline };
@@ -136,7 +141,10 @@ async fn periods(
     deadline: Instant,
     recovery: &mut RecoveryTimes,
 ) -> anyhow::Result<()> {
-    let is_possible = |kind: &FaultKind| faults.machines.is_some() || !kind.is_of_machines();
+    let is_possible = |kind: &FaultKind| {
+        (faults.machines.is_some() || !kind.is_of_machines())
+            && (faults.nodes.has_earlier_release() || *kind != FaultKind::OtherRelease)
+    };
     let kinds = FaultKind::ALL.into_iter().filter(is_possible).collect();
     let mut schedule = Schedule::new(parameters.seed, kinds);
     for number in 1.. {
@@ -176,12 +184,12 @@ async fn all_succeed(mut tasks: JoinSet<anyhow::Result<()>>) -> anyhow::Result<(
     Ok(())
 }
 
-/// Waits until all members agree, and stops them. Returns their data directories.
+/// Waits until all members agree, and stops them. Returns the data directories of the full members.
 async fn stop(nodes: &Nodes) -> anyhow::Result<Vec<PathBuf>> {
     recovery::agrees(nodes).await?;
     let mut data = Vec::new();
     for place in nodes.members() {
-        data.push(nodes.stop(place).await?);
+        data.extend(Some(nodes.stop(place).await?).filter(|_| place != WITNESS));
     }
     Ok(data)
 }

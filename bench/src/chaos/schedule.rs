@@ -49,10 +49,14 @@ pub(crate) enum FaultKind {
     Removal,
     /// A node loses its disk, and an operator replaces it.
     Replacement,
+    /// A node starts with a damaged file, and an operator then replaces it.
+    Damage,
+    /// A node restarts with the other one of two releases.
+    OtherRelease,
 }
 
 impl FaultKind {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::Loss,
         Self::Delay,
         Self::Reordering,
@@ -70,6 +74,8 @@ impl FaultKind {
         Self::Addition,
         Self::Removal,
         Self::Replacement,
+        Self::Damage,
+        Self::OtherRelease,
     ];
 
     /// Whether it needs the library for faults of machines.
@@ -79,7 +85,7 @@ impl FaultKind {
 
     /// Whether an operator changes the membership, which may take until the other faults have ended.
     pub(crate) const fn changes_members(self) -> bool {
-        matches!(self, Self::Addition | Self::Removal | Self::Replacement)
+        matches!(self, Self::Addition | Self::Removal | Self::Replacement | Self::Damage)
     }
 }
 
@@ -103,6 +109,8 @@ impl fmt::Display for FaultKind {
             Self::Addition => "node added",
             Self::Removal => "node removed",
             Self::Replacement => "node replaced after a loss of its disk",
+            Self::Damage => "node replaced after damage to a file",
+            Self::OtherRelease => "node upgraded or rolled back",
         })
     }
 }
@@ -170,7 +178,7 @@ mod tests {
     #[test]
     fn every_kind_happens_before_one_happens_twice() {
         for seed in 0..100 {
-            let mut kinds: Vec<_> = faults(seed, 4).iter().map(|fault| fault.kind).collect();
+            let mut kinds: Vec<_> = faults(seed, 5).iter().map(|fault| fault.kind).collect();
             kinds.truncate(FaultKind::ALL.len());
             kinds.sort_unstable();
             assert_eq!(kinds, FaultKind::ALL, "seed {seed}");

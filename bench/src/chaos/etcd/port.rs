@@ -14,7 +14,7 @@ use crate::nodes::{Nodes, id_of};
 /// Shorter than a lease, so that a holder can try another member.
 const CALL_TIME_MAX: Duration = Duration::from_millis(700);
 
-/// The etcd ports of all members.
+/// The etcd ports of all full members.
 #[derive(Clone, Debug)]
 pub(super) struct Port {
     nodes: Arc<Nodes>,
@@ -54,7 +54,7 @@ impl Port {
 
     /// Connects to a random member. It has no time limit.
     pub(super) async fn connect(&self) -> Option<(NodeId, Connection)> {
-        let place = fastrand::choice(self.nodes.members())?;
+        let place = fastrand::choice(self.nodes.full_members())?;
         let url = format!("http://{}", self.nodes.addresses(place).etcd);
         Some((id_of(place), Connection::open(&url, Options::DEFAULT).await.ok()?))
     }
