@@ -15,12 +15,12 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
     for kind in [
         "admissions of successors",
         "damaged logs that were refused",
-        "machines of earlier clusters",
-        "merges",
+        "deletions on advice",
         "moves",
         "repeated commands",
         "replacements by a healthy quorum",
         "reports of members in trouble",
+        "splits",
     ] {
         assert!(statistics.count(kind) > 0, "no {kind} in\n{statistics}");
     }
