@@ -26,8 +26,10 @@ impl Volume {
     /// # Errors
     /// When the file system does not respond to the request, and on other systems than Unix.
     pub fn of(path: &Path) -> io::Result<Self> {
-        let existing = path.ancestors().find(|path| path.exists());
-        Self::read(existing.unwrap_or_else(|| Path::new(".")))
+        Self::read(path).or_else(|_| {
+            let existing = path.ancestors().find(|path| path.exists());
+            Self::read(existing.unwrap_or_else(|| Path::new(".")))
+        })
     }
 
     /// The reserve that fits this volume: an eighth of its size, and at most 512 MiB.

@@ -77,8 +77,13 @@ impl WitnessDisk {
 
     /// Comes before each change of the store, however small: another program may have filled the disk since the last one.
     pub(crate) fn prepare(&mut self) {
-        self.room.is_sample_due.store(false, Ordering::Relaxed);
-        self.sample();
+        let is_due = self.room.is_sample_due.swap(false, Ordering::Relaxed);
+        self.sample_log();
+        // Far above the reserve, the regular samples are enough: reading a disk is a notable part of a small write.
+        let is_ample = self.of_log.is_some() && self.free_bytes / 2 > self.budget.reserve_bytes;
+        if is_due || self.is_low || !is_ample {
+            self.sample_budget();
+        }
     }
 
     /// Whether commands of this weight can be written. The driver has admitted them, but another program may have taken the
@@ -104,6 +109,11 @@ impl WitnessDisk {
     }
 
     fn sample(&mut self) {
+        self.sample_log();
+        self.sample_budget();
+    }
+
+    fn sample_log(&mut self) {
         let (free_bytes, held_bytes) = (self.measure(), self.file.held_bytes());
         self.free_bytes = free_bytes;
         if held_bytes > 0 && free_bytes < RESERVE_FILE_BYTES / 2 {
@@ -115,6 +125,9 @@ impl WitnessDisk {
             // Commands must not take the space that the file has freed.
             self.free_bytes = free_bytes.saturating_sub(self.file.bytes());
         }
+    }
+
+    fn sample_budget(&mut self) {
         self.is_low = self.budget.sample(self.is_low).is_some_and(|(_, is_low)| is_low);
     }
 
