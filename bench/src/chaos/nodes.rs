@@ -296,7 +296,7 @@ impl Programs {
     fn spawn(&self, cluster: &mut Cluster, place: usize, flags: &[&str]) {
         let serve = cluster.serve(id_of(place).get());
         let earlier = self.earlier.as_ref().filter(|_| lock(&self.not_upgraded).contains(&place));
-        let mut command = Command::new(earlier.unwrap_or(&cluster.setup().server));
+        let mut command = Command::new(earlier.unwrap_or_else(|| &cluster.setup().server));
         command.args(serve.get_args()).args(flags).stdin(Stdio::null());
         self.machines.as_ref().inspect(|machines| machines.apply_to(&mut command, place));
         cluster.spawn(id_of(place).get(), &mut command);

@@ -73,15 +73,17 @@ pub(crate) async fn run(
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
         .inspect_err(|error| println!("without faults of machines: {error:#}"))
         .ok();
-    let witnesses = format!("witnesses = [{}]\n", id_of(WITNESS));
     let cluster = Cluster::new(Setup {
-        settings: [&witnesses, SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
+        settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
         has_etcd_port: true,
         nodes: MEMBERS as u64,
         spares: SPARES as u64,
         is_proxied: true,
         ..Location { server, dir: Some(directory.to_owned()) }.setup()?
     })?;
+    let witness = id_of(WITNESS).get();
+    let config = format!("witnesses = [{witness}]\n{}", cluster.config_text(witness));
+    std::fs::write(cluster.config(witness), config)?;
     let _proxies = LoopbackProxies::start_with(&cluster.routes(), Arc::clone(&links) as _).await?;
 
     let recorder = Arc::new(Recorder::new(begun));
