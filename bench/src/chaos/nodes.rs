@@ -15,7 +15,7 @@ use fastrand::Rng;
 use raft_core::{Incarnation, NodeId};
 use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::protocol::{Role, StatusReport};
-use raft_storage::RocksLogStore;
+use raft_storage::{FileLogStore, RocksLogStore};
 use rustix::process::Signal;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
@@ -259,7 +259,12 @@ impl Nodes {
     /// The incarnation of a node's data; `None` if there is no data yet.
     pub(crate) fn incarnation(&self, place: usize) -> Option<Incarnation> {
         let log = self.nodes[place].data_directory.join("log");
-        RocksLogStore::identity_of(log).ok().flatten().map(|identity| identity.incarnation)
+        let identity = if place == WITNESS {
+            FileLogStore::identity_of(log)
+        } else {
+            RocksLogStore::identity_of(log)
+        };
+        identity.ok().flatten().map(|identity| identity.incarnation)
     }
 
     /// Notes that the process of a node may end because of its disk, until the next call of
