@@ -1,7 +1,8 @@
 //! The copy of the crates, with all mistakes in it.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
@@ -36,17 +37,17 @@ pub fn is_selected(number: usize) -> bool {
 }
 ";
 
+/// The content of the copy, by path.
+type Files = BTreeMap<PathBuf, Vec<u8>>;
+
 /// Copies the sources of the crates. `change` receives the path and the text of each file and returns the
-/// text with the mistakes.
+/// text with the mistakes. A file that is as in the last copy keeps its time, so cargo compiles only what has changed.
 pub(crate) fn make(
     root: &Path,
     to: &Path,
     change: &mut dyn FnMut(&str, String) -> Result<String>,
 ) -> Result<()> {
-    // A file that has moved since the last copy would define its module a second time.
-    if to.exists() {
-        fs::remove_dir_all(to)?;
-    }
+    let mut files = Files::new();
     let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
     let mut manifest: toml::Table = manifest.parse()?;
     let workspace = manifest.get_mut("workspace").and_then(toml::Value::as_table_mut);
@@ -59,50 +60,69 @@ pub(crate) fn make(
     let version = package.and_then(|package| package.get_mut("version"));
     let version = version.context("the crates share a version")?;
     *version = format!("{}+mutants", version.as_str().context("a version is a string")?).into();
-    write(&to.join("Cargo.toml"), manifest.to_string())?;
-    write(&to.join("Cargo.lock"), fs::read(root.join("Cargo.lock"))?)?;
+    files.insert(to.join("Cargo.toml"), manifest.to_string().into());
+    files.insert(to.join("Cargo.lock"), fs::read(root.join("Cargo.lock"))?);
     for member in &members {
-        copy_files(root, to, member, change)?;
-        let manifest = to.join(member).join("Cargo.toml");
+        read_files(root, to, member, change, &mut files)?;
+        let manifest = root.join(member).join("Cargo.toml");
         let mut table: toml::Table = fs::read_to_string(&manifest)?.parse()?;
         // A mistake may cause a warning.
         table.insert("lints".to_owned(), toml::toml! { rust.warnings = "allow" }.into());
-        write(&manifest, table.to_string())?;
+        files.insert(to.join(member).join("Cargo.toml"), table.to_string().into());
     }
-    write(&to.join("raft-core/src/mutants.rs"), SELECTION)?;
-    write(&to.join("raft-testkit/examples/mutant.rs"), RUNNER)
+    files.insert(to.join("raft-core/src/mutants.rs"), SELECTION.into());
+    files.insert(to.join("raft-testkit/examples/mutant.rs"), RUNNER.into());
+    files.iter().try_for_each(|(path, content)| write(path, content))?;
+    remove_others(to, &files)
 }
 
-/// Copies a directory, without the packages below it.
-fn copy_files(
+/// Reads a directory, without the packages below it.
+fn read_files(
     root: &Path,
     to: &Path,
     directory: &str,
     change: &mut dyn FnMut(&str, String) -> Result<String>,
+    files: &mut Files,
 ) -> Result<()> {
     for entry in fs::read_dir(root.join(directory))? {
         let entry = entry?;
         let file = format!("{directory}/{}", entry.file_name().to_string_lossy());
         if entry.file_type()?.is_dir() {
             if !entry.path().join("Cargo.toml").exists() {
-                copy_files(root, to, &file, change)?;
+                read_files(root, to, &file, change, files)?;
             }
             continue;
         }
         if !file.ends_with(".rs") {
-            write(&to.join(&file), fs::read(entry.path())?)?;
+            files.insert(to.join(&file), fs::read(entry.path())?);
             continue;
         }
         let mut text = change(&file, fs::read_to_string(entry.path())?)?;
         if file == "raft-core/src/lib.rs" {
             text += "pub mod mutants;\n";
         }
-        write(&to.join(&file), text)?;
+        files.insert(to.join(&file), text.into());
     }
     Ok(())
 }
 
-fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
+/// A file that has moved since the last copy would define its module a second time.
+fn remove_others(directory: &Path, files: &Files) -> Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            remove_others(&entry.path(), files)?;
+        } else if !files.contains_key(&entry.path()) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn write(path: &Path, content: &[u8]) -> Result<()> {
+    if fs::read(path).is_ok_and(|it| it == content) {
+        return Ok(());
+    }
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)?;
     }
