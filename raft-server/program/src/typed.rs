@@ -118,14 +118,17 @@ impl Operations {
             Self::Upgrade(connection) => connection,
         };
         connection.send(async |client: TypedClient<M::Requests>| {
-let version = client.upgrade().await?;
-if version < M::VERSION_MAX {
-let reason = format!("the leader has only version {version}: upgrade every member first; `{PROGRAM} top` shows their versions");
-return Err(Error::Invalid { reason }.into());
-}
-show(&format!("the cluster runs version {version}"));
-Ok(())
-})
+            let version = client.upgrade().await?;
+            if version < M::VERSION_MAX {
+                let reason = format!(
+                    "the leader has only version {version}: upgrade every member first; \
+                     `{PROGRAM} top` shows their versions"
+                );
+                return Err(Error::Invalid { reason }.into());
+            }
+            show(&format!("the cluster runs version {version}"));
+            Ok(())
+        })
     }
 }
 

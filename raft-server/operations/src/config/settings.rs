@@ -2,6 +2,7 @@
 //! of the reference.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use clap::Args;
 use raft_core::{ApplyFailurePolicy, CommitNotification, MEMBERS_MAX, Settings as RaftSettings};
@@ -574,13 +575,15 @@ fn text(text: &str) -> impl Fn(&RaftSettings) -> DefaultValue {
 
 /// The help text of a flag: the meaning and the default.
 fn help(key: &str) -> String {
-    let setting = groups()
-        .into_iter()
-        .flat_map(|group| group.settings)
+    // Each start of the program asks for every flag of several subcommands.
+    static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(groups);
+    let setting = GROUPS
+        .iter()
+        .flat_map(|group| &group.settings)
         .find(|setting| setting.key == key)
         .expect("every flag is a setting");
     let meaning = setting.meaning.trim_end_matches('.').replace('`', "");
-    match setting.default {
+    match &setting.default {
         DefaultValue::Required => meaning,
         DefaultValue::Value(default) | DefaultValue::Text(default) => {
             format!("{meaning} [default: {}]", default.replace('`', ""))
