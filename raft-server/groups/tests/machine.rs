@@ -14,10 +14,16 @@ use raft_storage::MemLogStore;
 /// A command that takes time, and so many clients of it that each waits for longer than any election timeout.
 pub(crate) const SLOW: &[u8] = b"slow";
 pub(crate) const CLIENTS: u64 = 250;
+/// The first state machine that executes it waits at the gate in [`HOLDS_ONCE`].
+pub(crate) const HELD: &[u8] = b"held";
+pub(crate) static HOLDS_ONCE: Mutex<Option<Gate>> = Mutex::new(None);
 
 pub(crate) fn take_time(command: &[u8]) {
     if command == SLOW {
         std::thread::sleep(Duration::from_millis(10));
+    } else if command == HELD {
+        let gate = HOLDS_ONCE.lock().unwrap().take();
+        gate.inspect(|gate| _ = gate.pass());
     }
 }
 

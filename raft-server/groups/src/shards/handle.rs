@@ -88,6 +88,10 @@ impl Shards {
         let open: Open = Arc::new(move |it| Ok(Box::new(Machine::open(&local, it.group, false)?)));
         let mut recovery = self.host.recover_where(stays, open).await;
         recovery.failed.retain(|&(group, _)| stays(group));
+        let damaged = self.local.table().damaged.clone();
+        let damaged = damaged.into_iter().filter(|&it| self.local.parts.registry.has(it));
+        recovery.failed.extend(damaged.map(|group| (group, GroupError::Damaged(group))));
+        recovery.failed.sort_by_key(|&(group, _)| group);
         recovery.started.iter().for_each(|&group| self.local.table().wake(group));
         recovery
     }

@@ -49,6 +49,7 @@ impl Local {
     /// Whether a new member may have this id.
     pub(super) fn is_vacant(&self, table: &Table, group: GroupId) -> bool {
         !(table.members.contains_key(&group)
+            || table.damaged.contains(&group)
             || table.unborn.contains_key(&group)
             || matches!(self.parts.registry.absence(group), Absence::NotRunning))
     }

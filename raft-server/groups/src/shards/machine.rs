@@ -141,8 +141,9 @@ impl Machine {
             Shard { epoch: parent.shard.epoch, ..Shard::new(group, keys.clone(), id, &membership) };
         {
             let (mut table, own) = (self.local.table(), parent.shard.group);
-            let is_taken =
-                table.members.contains_key(&group) || self.local.parts.registry.has(group);
+            let is_taken = table.members.contains_key(&group)
+                || table.damaged.contains(&group)
+                || self.local.parts.registry.has(group);
             if is_taken || *table.unborn.entry(group).or_insert(own) != own {
                 return Err(StorageFailure::of(format!(
                     "shard {own} splits off group {group}, but this host has another group with that id: move that group away, and recover this shard"

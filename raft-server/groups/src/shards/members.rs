@@ -3,6 +3,7 @@
 //! A record is stored before its log, and removed after it. So a record without a log is that of a member that has yet
 //! to start, unless the log has its tombstone.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_core::ports::StorageFailure;
@@ -15,8 +16,10 @@ use super::format::{Fact, Header, Record, Stage, read_header};
 use super::local::Local;
 use super::machine::{Machine, stored_index};
 use super::proof::Proof;
+use super::shard::{Change, Shard};
 use crate::error::GroupError;
 use crate::life;
+use crate::registry::{Absence, CHECKPOINTS};
 use crate::start::Start;
 use crate::unpoisoned::lock;
 
@@ -27,8 +30,22 @@ const TARGET: &str = "raft_server::groups::shards";
 pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
     let (engine, snapshots) = (local.engine()?, lock(&local.parts.snapshots).clone());
     let snapshots = snapshots.ok_or_else(|| StorageFailure::of("the host has stopped"))?;
-    for group in engine.list()? {
-        let Some(stored) = engine.stored(group)? else { continue };
+    let (groups, stores) = (engine.list()?, snapshots.list().map_err(StorageFailure::of)?);
+    let checkpoints =
+        BTreeSet::from_iter(stores.iter().filter(|it| it.1 == CHECKPOINTS).map(|it| it.0));
+    for group in groups {
+        let stored = engine.stored(group);
+        // The checkpoints of a `MemoryEngine` share no data, so damage costs one member.
+        let has_had_log = !matches!(local.parts.registry.absence(group), Absence::Unknown);
+        if !matches!(stored, Ok(Some(_))) && checkpoints.contains(&group) && has_had_log {
+            if local.parts.registry.has(group) {
+                let error = stored.err().map(tracing::field::display);
+                tracing::error!(target: TARGET, %group, error, "the checkpoint of a shard is damaged, so its member does not start");
+            }
+            local.table().damaged.insert(group);
+            continue;
+        }
+        let Some(stored) = stored? else { continue };
         let record = Record::decode(&stored.record)?;
         let (registry, incarnation) = (&local.parts.registry, record.incarnation);
         let is_own = registry.is_of_this_disk(incarnation)
@@ -61,6 +78,10 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
 
 /// Creates the log of a member that has none yet, or removes a member whose time is over.
 pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), ShardError> {
+    if local.table().damaged.contains(&group) && !local.parts.registry.has(group) {
+        local.call(Some(group), move |local| local.engine()?.remove(group, None)).await?;
+        local.table().damaged.remove(&group);
+    }
     let Some(life) = local.table().members.get(&group).map(|it| Arc::clone(&it.life)) else {
         return Ok(());
     };
@@ -101,8 +122,29 @@ async fn removal(local: &Local, record: &Record, heard: Option<Box<Fact>>) -> Op
     let group = record.shard.group;
     let facts = heard.map(|it| *it).into_iter().chain(local.fact(group));
     let fact = facts.filter(|it| lacks_member(local, record, it)).max_by_key(|it| it.applied)?;
-    let stands = !may_be_added_after(local, group, fact.applied).await;
+    let stands = !may_be_added_after(local, group, fact.applied).await
+        && !has_split_to_apply(local, record, &fact.shard).await;
     stands.then_some(Proof::Removal(fact.shard.version))
+}
+
+/// Whether the log of this member has the split that this description is in, and the member has not applied it. It may be
+/// the only voter of the child that has the data.
+async fn has_split_to_apply(local: &Local, record: &Record, shard: &Shard) -> bool {
+    let split = shard.since;
+    let is_splitting = matches!(shard.change, Some(Change::Splitting(_)));
+    if !is_splitting || record.held().is_none() || record.shard.version >= split.index {
+        return false;
+    }
+    if let Some(handle) = local.parts.registry.handle(shard.group) {
+        // The split is committed, so every later leader has it.
+        let last = handle.status().await.raft.last_log;
+        return last.term >= split.term && last.index >= split.index;
+    }
+    match local.parts.log.recovered(shard.group).await {
+        Ok(Some(stopped)) => stopped.terms.term_at(split.index) == Some(split.term),
+        Err(GroupError::Damaged(_)) => false,
+        Ok(None) | Err(_) => true,
+    }
 }
 
 /// Whether a committed description lacks this member, and is later than all that name it or expect it.

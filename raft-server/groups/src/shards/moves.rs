@@ -64,7 +64,9 @@ impl Mover {
         let it = shard.moving().filter(|_| !shard.is_joint)?;
         let (from, to) = (it.from, it.to);
         if it.is_aborted {
-            let undoes = it.adds && shard.has(to) && shard.has(from);
+            // An operator may have made the destination the only voter.
+            let is_needed = shard.is_voter(to) && voters(shard) == 1;
+            let undoes = it.adds && shard.has(to) && shard.has(from) && !is_needed;
             return Some(if undoes { Goal::Replace(to, None) } else { Goal::End });
         }
         let votes = shard.is_voter(from) || self.begun.is_some_and(|it| it.moves_voter);
@@ -130,6 +132,19 @@ mod tests {
     fn move_to_a_voter_begins_and_ends_without_a_change() {
         let voters = members(&[1, 3, 4], &[]);
         assert_eq!(goals(&voters, &voters)[0], Goal::End);
+    }
+
+    #[test]
+    fn aborted_move_removes_its_destination_unless_that_is_the_only_voter() {
+        let id = |index| LogId::new(Term(1), LogIndex(index));
+        let first = Shard::new(GroupId(1), KeyRange::default(), id(5), &members(&[3], &[]));
+        let idle = Shard { history: Some(1), ..first };
+        let begin = Step::Begin(idle.version, Operation::Move { from: NodeId(3), to: NodeId(4) });
+        let begun = after_step(&idle, &begin, id(6)).unwrap();
+        let aborted = after_step(&begun, &Step::Abort(id(6).index), id(7)).unwrap();
+        let goal = |now| Mover::default().goal(&after_membership(&aborted, &now, id(8)), None);
+        assert_eq!(goal(members(&[3], &[4])), Some(Goal::Replace(NodeId(4), None)));
+        assert_eq!(goal(members(&[4], &[3])), Some(Goal::End));
     }
 
     #[test]

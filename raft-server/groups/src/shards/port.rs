@@ -30,7 +30,8 @@ enum Verdict {
 
 impl ShardPort for Local {
     fn has(&self, group: GroupId) -> bool {
-        self.table().members.contains_key(&group)
+        let table = self.table();
+        table.members.contains_key(&group) || table.damaged.contains(&group)
     }
 
     fn is_busy(&self, group: GroupId) -> bool {

@@ -28,6 +28,8 @@ pub(super) struct Table {
     pub(super) incoming: BTreeMap<(GroupId, LogIndex), KeyRange>,
     /// The children that are being stored, each with its parent.
     pub(super) unborn: BTreeMap<GroupId, GroupId>,
+    /// The groups whose records cannot be read. Their ids are in use until the embedder has destroyed them.
+    pub(super) damaged: BTreeSet<GroupId>,
     pub(super) strangers: Strangers,
     /// Groups of other hosts that are not shards.
     pub(super) ordinary: BTreeSet<GroupId>,
@@ -222,6 +224,12 @@ impl Table {
             self.due.push_back(group);
             self.has_due.notify_one();
         }
+    }
+
+    pub(super) fn wake_damaged(&mut self) {
+        let undue =
+            Vec::from_iter(self.damaged.iter().filter(|it| !self.due.contains(it)).copied());
+        self.due.extend(undue);
     }
 
     /// The member that has been due for longest, except these.

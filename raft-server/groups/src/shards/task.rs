@@ -48,7 +48,10 @@ pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
                 table.strangers.on_heartbeat_interval();
                 mem::take(&mut waiting).into_iter().for_each(|group| table.wake(group));
             }
-            _ = sweeps.tick() => swept = sweep(local, swept),
+            _ = sweeps.tick() => {
+                swept = sweep(local, swept);
+                local.table().wake_damaged();
+            }
             Some((group, waits)) = attending.next() => {
                 busy.remove(&group);
                 waiting.extend(waits.then_some(group));

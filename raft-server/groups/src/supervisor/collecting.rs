@@ -40,6 +40,10 @@ pub(super) async fn collect_removed(parts: &Arc<Parts>) -> Infallible {
 }
 
 async fn destroy(parts: &Arc<Parts>, group: GroupId, proof: Removal) {
+    // Shards delete their own members: one may still have to create its child.
+    if parts.unknown.shard_port().is_some_and(|shards| shards.has(group)) {
+        return;
+    }
     let Ok((identity, phase)) = parts.registry.begin_change(group, |it| it.is_removed_by(proof))
     else {
         return;

@@ -1,6 +1,7 @@
 //! Splits, merges and moves. The testkit has their random runs.
 
 mod deletion_log;
+mod last_copies;
 mod lost_disks;
 mod moves;
 mod proofs;

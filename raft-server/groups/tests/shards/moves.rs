@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_core::{Body, Membership, MembershipChange, NodeId, Payload, Priority};
 use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
-use raft_server_groups::{GroupHost, HostLimits};
+use raft_server_groups::{GroupHost, GroupHostBuilder, HostLimits};
 use raft_server_node::typed::encode;
 use raft_transport_mem::Hub;
 use tokio::task::{JoinHandle, JoinSet};
@@ -178,13 +178,13 @@ async fn shard_moves_while_each_command_waits_for_longer_than_an_election_timeou
     assert_members(&world, &[1, 2, 4], &[]);
 }
 
-#[tokio::test]
-async fn move_begins_although_every_read_times_out() {
+/// Host 1 leads it.
+async fn quiet_shard_on_three_of_four(
+    configure: impl Fn(GroupHostBuilder) -> GroupHostBuilder,
+) -> (Hub, Vec<GroupHost>, Vec<Shards>) {
     let (hub, mut hosts, mut shards) = (Hub::new(), Vec::new(), Vec::new());
-    let mut limits = HostLimits::default();
-    limits.response_time_max = Some(Duration::from_millis(200));
     for node in 1..=4 {
-        let host = builder(&hub, node).limits(limits).start().await.unwrap();
+        let host = configure(builder(&hub, node)).start().await.unwrap();
         shards.push(Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap());
         hosts.push(host);
     }
@@ -194,6 +194,14 @@ async fn move_begins_although_every_read_times_out() {
     let first = hosts[0].group(LEFT).unwrap();
     first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
     until_quiet(&hosts[..3]).await;
+    (hub, hosts, shards)
+}
+
+#[tokio::test]
+async fn move_begins_although_every_read_times_out() {
+    let mut limits = HostLimits::default();
+    limits.response_time_max = Some(Duration::from_millis(200));
+    let (_, hosts, shards) = quiet_shard_on_three_of_four(|it| it.limits(limits)).await;
     let burst = (0..CLIENTS).map(|_| {
         let (shards, command) = (shards[0].clone(), encode(&SLOW).unwrap());
         async move { drop(shards.propose(LEFT, KeyRange::single(SLOW), &command, PATIENCE).await) }
@@ -208,18 +216,8 @@ async fn move_begins_although_every_read_times_out() {
 /// would give a sleeping member cycles in which it looks for its leader.
 #[tokio::test]
 async fn sleeping_member_that_cannot_reach_its_leader_learns_of_its_removal() {
-    let (hub, mut hosts, mut shards) = (Hub::new(), Vec::new(), Vec::new());
-    for node in 1..=4 {
-        let host = builder(&hub, node).spread_leaders(false).start().await.unwrap();
-        shards.push(Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap());
-        hosts.push(host);
-    }
-    for founder in &shards[..3] {
-        founder.create(LEFT, KeyRange::default(), voters(1..=3)).await.unwrap();
-    }
+    let (hub, hosts, shards) = quiet_shard_on_three_of_four(|it| it.spread_leaders(false)).await;
     let first = hosts[0].group(LEFT).unwrap();
-    first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
-    until_quiet(&hosts[..3]).await;
     hub.isolate(NodeId(3));
     shards[0].move_member(LEFT, NodeId(3), NodeId(4), PATIENCE).await.unwrap();
     first.remove_member(NodeId(2), PATIENCE).await.unwrap();

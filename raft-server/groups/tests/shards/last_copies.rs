@@ -1,0 +1,98 @@
+//! Neither a removal nor damage to one shard costs the data of another.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use raft_core::{MembershipChange, NodeId};
+use raft_server_groups::shards::{KeyRange, MemoryEngine, Shards};
+use raft_server_groups::{GroupError, GroupHost, Recovery};
+use raft_storage::{FileSnapshotStores, MemLogStore, new_identity};
+use raft_transport_mem::Hub;
+
+use super::world::{LEFT, RIGHT, Words, World};
+use crate::cluster::{CLUSTER, PATIENCE, until, voters};
+use crate::machine::{Gate, HELD, HOLDS_ONCE, Text};
+
+#[tokio::test]
+async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_child() {
+    let (world, gate) = (World::new().await, Gate::default());
+    let [first, second] = [1, 2].map(|node| world.member(node, LEFT));
+    first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    first.remove_member(NodeId(3), PATIENCE).await.unwrap();
+    let demotion = MembershipChange::Demote { node: NodeId(2) };
+    first.change_membership_within(demotion, None, PATIENCE).await.unwrap();
+    gate.set_closed(true);
+    *HOLDS_ONCE.lock().unwrap() = Some(gate.clone());
+    world.drop_messages(|it| it.to == NodeId(2));
+
+    let operator = async {
+        until("the state machine of the voter hangs", || gate.waiting() == 1).await;
+        world.drop_messages(|_| false);
+        let shards = world.at(2);
+        tokio::spawn(async move { shards.split(LEFT, b"m", Some(RIGHT), PATIENCE).await });
+        until("the learner has the child", || world.host(2).group(RIGHT).is_some()).await;
+        second.promote_member(NodeId(2), PATIENCE).await.unwrap();
+        second.remove_member(NodeId(1), PATIENCE).await.unwrap();
+        let has_heard =
+            || world.host(1).group(LEFT).is_none() || first.history_now().removal.is_some();
+        until("the old voter knows of its removal", has_heard).await;
+        world.put(2, LEFT, b"b").await.unwrap();
+        gate.set_closed(false);
+    };
+    tokio::select! {
+        () = operator => {}
+        () = async { drop(world.put(1, LEFT, HELD).await); std::future::pending().await } => {}
+    }
+    world.expect(2, RIGHT, b"z").await;
+    until("the parent is deleted", || world.host(1).is_destroyed(LEFT)).await;
+}
+
+#[tokio::test]
+async fn damaged_checkpoint_costs_one_member_which_is_then_replaced() {
+    let mut world = World::new().await;
+    world.split().await;
+    world.expect(3, RIGHT, b"z").await;
+    let failed = world.restart_with_damaged_checkpoint(3, RIGHT).await;
+    assert!(matches!(failed[..], [(RIGHT, GroupError::Damaged(RIGHT))]), "{failed:?}");
+    world.expect(3, LEFT, b"a").await;
+
+    world.host(3).destroy(RIGHT).await.unwrap();
+    world.put(1, RIGHT, b"y").await.unwrap();
+    until("it joins again", || world.host(3).group(RIGHT).is_some()).await;
+    let incarnation = world.host(3).identity_of(RIGHT).incarnation;
+    world.member(1, RIGHT).replace_member(NodeId(3), incarnation, PATIENCE).await.unwrap();
+    world.expect(3, RIGHT, b"z").await;
+}
+
+/// The store does not list such a file, so the shard seems to have no checkpoint.
+#[tokio::test]
+async fn shard_whose_checkpoint_is_cut_short_is_damaged_and_no_ordinary_group() {
+    let (directory, log) = (tempfile::tempdir().unwrap(), MemLogStore::new());
+    let identity = new_identity(CLUSTER, NodeId(1));
+    let start = async || {
+        let stores = FileSnapshotStores::open(directory.path(), identity).unwrap();
+        let builder = GroupHost::builder(identity).store(log.restarted()).snapshots(stores);
+        let host = builder.connect(|inbox| Ok(Hub::new().join(NodeId(1), inbox))).start();
+        let host = host.await.unwrap();
+        (Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap(), host)
+    };
+    let (shards, host) = start().await;
+    shards.create(LEFT, KeyRange::default(), voters([1])).await.unwrap();
+    shards.split(LEFT, b"m", Some(RIGHT), PATIENCE).await.unwrap();
+    host.shutdown().await;
+    drop((shards, host));
+    let paths = |path: &Path| fs::read_dir(path).unwrap().map(|it| it.unwrap().path());
+    let is_right = |it: &PathBuf| it.file_name().unwrap().to_string_lossy().starts_with("2-");
+    for file in paths(directory.path()).filter(is_right).flat_map(|it| paths(&it)) {
+        fs::write(file, b"cut").unwrap();
+    }
+
+    let (shards, host) = start().await;
+    let others = host.recover(|_| Ok(Text::default())).await;
+    assert!(others.started.is_empty() && others.failed.is_empty(), "{others:?}");
+    let Recovery { started, failed, .. } = shards.recover().await;
+    assert!(
+        started == [LEFT] && matches!(failed[..], [(RIGHT, GroupError::Damaged(_))]),
+        "{failed:?}"
+    );
+}
