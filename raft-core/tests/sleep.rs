@@ -210,3 +210,11 @@ fn host_does_not_vouch_for_the_progress_of_a_follower_that_lacks_entries() {
     let progress = hosts.nodes[0].status().progress;
     assert_eq!(progress.values().map(|it| it.is_caught_up).collect::<Vec<_>>(), [true, false]);
 }
+
+#[test]
+fn follower_without_any_contact_explains_for_how_long_its_leader_is_silent() {
+    let mut hosts = Hosts::new(None);
+    hosts.wake_after_an_hour(&[NodeId(1)]);
+    let silent = raft_core::LeaderFinding::LeaderSilent { leader: NodeId(1), since_contact: HOUR };
+    assert!(hosts.nodes[1].explain(hosts.now).findings.contains(&silent.into()));
+}

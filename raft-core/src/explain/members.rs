@@ -88,7 +88,7 @@ pub enum FollowerNeed {
         /// Appends without a response.
         inflight_appends: usize,
     },
-    /// Everything is sent, and the follower responds, but has not acknowledged it: its disk is
+    /// Everything is sent, and the follower responds, but has not acknowledged it: its link or its disk is
     /// slow, or responses are lost.
     Unacknowledged {
         /// Appends without a response.
@@ -209,7 +209,7 @@ impl fmt::Display for FollowerNeed {
             Self::Unacknowledged { inflight_appends } => write!(
                 f,
                 "everything is sent and it responds, but {inflight_appends} appends are not \
-                 acknowledged: its disk is slow, or responses are lost"
+                 acknowledged: its link or its disk is slow, or responses are lost"
             ),
         }
     }

@@ -88,7 +88,7 @@ impl Observations {
     }
 
     /// The time since the last message of a member, if there was one.
-    pub(super) fn since_contact(&self, node: NodeId, now: Timestamp) -> Option<Duration> {
+    pub(crate) fn since_contact(&self, node: NodeId, now: Timestamp) -> Option<Duration> {
         self.contacts.get(&node).map(|&last| now.since(last))
     }
 

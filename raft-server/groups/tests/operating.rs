@@ -324,6 +324,26 @@ async fn report_has_the_lag_of_a_state_machine_and_of_a_follower() {
     assert_eq!((follower.apply_lag_entries, follower.follower_lag_entries), (1, None));
 }
 
+/// These hosts do not measure their disks, which would give a sleeping leader cycles.
+#[tokio::test]
+async fn report_of_a_sleeping_leader_names_a_voter_once_that_is_silent_for_long() {
+    let mut settings = GroupHost::settings();
+    settings.election_timeout_min = Duration::from_secs(3);
+    let configure = |it| patient(it).settings(settings.clone()).spread_leaders(false);
+    let hosts = three_hosts(&Hub::new(), configure).await;
+    create(&hosts, 0..1).await;
+    lead(&hosts[1], 0).await;
+    until_asleep(&hosts).await;
+    hosts[2].destroy(GroupId(0)).await.unwrap();
+    lead(&hosts[0], 0).await;
+    let named = async {
+        while !report_of(&hosts[0], 0).await.problems.iter().any(|it| it.node == Some(NodeId(3))) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, named).await.unwrap();
+}
+
 #[tokio::test]
 async fn counters_of_a_host_do_not_fall_when_a_group_is_destroyed() {
     let hosts = [builder(&Hub::new(), 1).start().await.unwrap()];

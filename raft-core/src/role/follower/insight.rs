@@ -19,7 +19,10 @@ impl Follower {
         findings: &mut Vec<Finding>,
     ) {
         let remaining = self.election_deadline.since(now);
-        let since_contact = self.last_contact.map(|contact| now.since(contact));
+        // A late append names the leader, and is no contact. A learner may then never get one.
+        let since_message = || state.observations.since_contact(state.leader()?, now);
+        let since_contact =
+            self.last_contact.map(|contact| now.since(contact)).or_else(since_message);
         let silent_after = state.config().heartbeat_interval.saturating_mul(SILENT_HEARTBEATS);
         match (state.leader(), since_contact) {
             (Some(leader), Some(since_contact)) => {

@@ -50,10 +50,16 @@ impl Sampler {
         let state = state.get_or_insert_default();
         state.sample = Sample::of(status, vitals);
         self.is_requested.store(false, Ordering::Release);
-        // Time alone can bring a problem, and a group that sleeps has no cycles: its state machine may hang, and a new
-        // leader counts a silent member as a full copy only for a while.
+        // Time alone can bring a problem, and a group that sleeps has no cycles: its state machine may hang, a voter
+        // that lags may turn out to be silent, and a new leader counts a silent member as a full copy only for a while.
         let Sample { vitals, follower_lag_entries, apply_lag_entries, .. } = &state.sample;
+        let may_turn_silent = status.progress.iter().any(|(&node, it)| {
+            it.match_index < status.last_log.index
+                && status.membership.is_voter(node)
+                && !vitals.names(node)
+        });
         let may_expire = *apply_lag_entries > 0
+            || may_turn_silent
             || vitals.full_copies() > Some(1) && *follower_lag_entries > Some(0);
         self.is_current.store(!may_expire, Ordering::Release);
         if let Some(waiting) = state.waiting.take() {

@@ -43,6 +43,12 @@ impl Vitals {
         self.full_copies
     }
 
+    /// Whether a problem is about this member.
+    #[must_use]
+    pub fn names(&self, member: NodeId) -> bool {
+        self.problems.iter().any(|it| it.node == Some(member))
+    }
+
     pub(crate) fn of(core: &CoreView<'_>) -> Self {
         let raft = core.raft;
         let failed = raft.apply_failed_at.map(|index| {
@@ -109,8 +115,11 @@ fn leader(core: &CoreView<'_>) -> Option<Problem> {
     });
     (!core.has_leader_contact).then(|| {
         let text = if is_gone && core.is_storage_stalled {
-format!("no leader is in contact: this node stores nothing of node {leader} while its disk hangs")
-} else { format!("no leader is in contact: node {leader} is silent") };
+            format!("this node stores nothing of node {leader} while its disk hangs")
+        } else {
+            format!("node {leader} is silent")
+        };
+        let text = format!("no leader is in contact: {text}");
         let kind = if is_gone { ProblemKind::NoLeader } else { ProblemKind::LeaderSilent };
         Problem::about(leader, kind, text)
     })
