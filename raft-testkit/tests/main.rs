@@ -2,6 +2,8 @@
 
 mod compaction;
 mod control;
+#[cfg(feature = "nodes")]
+mod diagnosis;
 mod explore;
 #[cfg(feature = "nodes")]
 mod group_liveness;

@@ -62,6 +62,17 @@ pub enum IncidentKind {
 }
 
 impl Incident {
+    /// From the first step that belongs to it to its end, since the start of the recording.
+    #[must_use]
+    pub const fn span(&self) -> Range<Duration> {
+        Duration::from_nanos(self.began)..Duration::from_nanos(self.ended)
+    }
+
+    /// The times without service of an outage. Brief progress separates them.
+    pub fn gaps(&self) -> impl Iterator<Item = Range<Duration>> {
+        self.gaps.iter().map(|it| Duration::from_nanos(it.start)..Duration::from_nanos(it.end))
+    }
+
     pub(super) fn new(kind: IncidentKind, time: u64, title: String, answer: String) -> Self {
         Self {
             kind,
@@ -78,7 +89,8 @@ impl Incident {
     }
 
     /// The last incident of the highest rank is the main one. Outages and elections are equally serious.
-    pub(super) const fn rank(&self) -> (Urgency, IncidentKind) {
+    #[must_use]
+    pub const fn rank(&self) -> impl Ord + Copy + use<> {
         let is_election = matches!(self.kind, IncidentKind::Election(_));
         (self.urgency, if is_election { IncidentKind::Outage } else { self.kind })
     }

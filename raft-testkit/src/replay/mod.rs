@@ -24,9 +24,6 @@ mod folding;
 mod incident;
 mod incidents;
 mod join;
-#[cfg(test)]
-#[cfg(feature = "nodes")]
-mod judge;
 mod outages;
 mod point;
 mod recorded_cluster;

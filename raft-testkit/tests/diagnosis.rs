@@ -1,6 +1,7 @@
 //! The simulator judges the diagnosis: it injects one fault, and the answers must name that fault and no other.
 //!
 //! The judge reads the text of the answers, as an operator does. A crashed process leaves no recording.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,14 +10,12 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_core::recording::{self, Cause};
-
-use super::words::nanos;
-use super::{Incident, IncidentKind, Replay};
-use crate::PortCall;
-use crate::node_swarm::{
+use raft_testkit::PortCall;
+use raft_testkit::node_swarm::{
     Admission, Conditions, Fault, NodePlan, NodeSwarm, PlannedChange, PlannedFault, RequiredVersion,
 };
-use crate::trace::record::{CommandOutcome, RecordKind, Role, Trace};
+use raft_testkit::replay::{Incident, IncidentKind, Replay};
+use raft_testkit::trace::record::{CommandOutcome, RecordKind, Role, Trace};
 
 /// With this seed the rings hold a whole run.
 const SEED: u64 = 20;
@@ -216,6 +215,7 @@ fn truth(fault: &Fault) -> (usize, &'static [Claim]) {
         | Fault::CorruptTransfers { .. }
         | Fault::LateOffers { .. } => (1, &[SNAPSHOT]),
         Fault::Compact | Fault::Capture | Fault::ReportAgain { .. } => (2, &[]),
+        other => panic!("{other:?} has no truth yet"),
     }
 }
 
@@ -322,8 +322,8 @@ fn contradiction(run: &Run) -> Option<String> {
     assert!(!writes.is_empty());
     let outages = || run.incidents.iter().filter(|it| it.kind == IncidentKind::Outage);
     let of_cluster = outages().filter(|it| it.title.starts_with("the cluster"));
-    for (outage, gap) in of_cluster.flat_map(|it| it.gaps.iter().map(move |gap| (it, gap))) {
-        let times = start + gap.start + nanos(TOLERANCE)..start + gap.end - nanos(TOLERANCE);
+    for (outage, gap) in of_cluster.flat_map(|it| it.gaps().map(move |gap| (it, gap))) {
+        let times = start + nanos(gap.start + TOLERANCE)..start + nanos(gap.end) - nanos(TOLERANCE);
         if let Some(write) =
             writes.iter().find(|it| times.contains(&it.start) && times.contains(&it.end))
         {
@@ -339,7 +339,9 @@ fn contradiction(run: &Run) -> Option<String> {
             && !waits_at_follower(&run.trace, gap)
             && !makes_no_request(&run.trace, gap)
             && gap.end >= gap.start + nanos(WRITE_GAP)
-            && !outages().any(|it| start + it.began < gap.end && gap.start < start + it.ended)
+            && !outages()
+                .map(Incident::span)
+                .any(|it| start + nanos(it.start) < gap.end && gap.start < start + nanos(it.end))
     };
     let titles: Vec<_> = run.incidents.iter().map(|it| (it.time, &it.title)).collect();
     gaps.find(is_missed).map(|gap| format!("no outage at {gap:?}: {titles:?}"))
@@ -426,4 +428,8 @@ fn judge<'a>(
         },
         &main.answer,
     )
+}
+
+fn nanos(duration: Duration) -> u64 {
+    duration.as_nanos().try_into().unwrap()
 }
