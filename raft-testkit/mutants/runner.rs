@@ -1,6 +1,7 @@
-//! `mutant SECONDS KIND WITNESSES`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
+//! `mutant SECONDS KIND WITNESSES NEED...`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
 //! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, 4
 //! for the runs with an operator, 5 for shards, and 6 for the world. WITNESSES is 1 for the seeds with witnesses, else 0.
+//! The world runs only the seeds whose plans have each NEED.
 //! Prints the seed, the events before it, the CPU time and the violated rule.
 //!
 //! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
@@ -11,7 +12,7 @@ mod controlled;
 
 use std::ops::Range;
 
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm, WorldSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm, WorldPlan, WorldSwarm};
 use raft_testkit::replay::{IncidentKind, Replay};
 use raft_testkit::swarm::Swarm;
 
@@ -87,8 +88,14 @@ fn run_shards(seeds: Range<u64>) -> Searched {
 }
 
 fn run_world(seeds: Range<u64>) -> Searched {
-    let (statistics, failure) = WorldSwarm::of_seeds(seeds).search();
-    (statistics.count("messages"), failure.map(|failure| (failure.plan.seed(), failure.violation)))
+    let (needs, mut events) = (Vec::from_iter(std::env::args().skip(4)), 0);
+    for plan in seeds.map(WorldPlan::of_seed).filter(|plan| needs.iter().all(|it| plan.has(it))) {
+        match WorldSwarm::carry_out(plan) {
+            Ok(statistics) => events += statistics.count("messages"),
+            Err(failure) => return (events, Some((failure.plan.seed(), failure.violation))),
+        }
+    }
+    (events, None)
 }
 
 fn run_with_operator(seeds: Range<u64>) -> Searched {

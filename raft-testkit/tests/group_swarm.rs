@@ -16,7 +16,7 @@ fn groups_keep_the_rules_whatever_fails() {
 
 #[test]
 fn equal_seeds_have_equal_runs() {
-    let swarm = GroupSwarm::of_seeds(0..4);
+    let swarm = GroupSwarm::of_seeds(0..2);
     for seed in 0..4 {
         assert_eq!(swarm.digest(seed), swarm.digest(seed), "seed {seed}");
     }

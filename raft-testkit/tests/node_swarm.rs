@@ -19,6 +19,12 @@ fn nodes_keep_the_rules_whatever_fails() {
 }
 
 #[test]
+fn paused_node_owes_no_response_however_long_the_pause() {
+    let pause = r#"{"at_millis":1000,"node":3,"fault":"pause","millis":20000}"#;
+    assert_eq!(NodeSwarm::of_seeds(0..0).carry_out(calm(pause)).unwrap().pauses, 1);
+}
+
+#[test]
 fn equal_seeds_have_equal_runs() {
     let swarm = NodeSwarm::of_seeds(0..10);
     for seed in 0..10 {

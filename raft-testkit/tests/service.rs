@@ -58,6 +58,12 @@ fn panic_of(test: &Test, plan: &str) -> String {
 }
 
 #[test]
+fn world_adds_its_faults_and_a_correct_machine_passes() {
+    let count = |test: Test| test.seeds(0..6).run().slow_disks;
+    assert!(count(sums()) == 0 && count(sums().in_world()) > 0);
+}
+
+#[test]
 fn runs_have_every_kind_of_fault_and_repeat_exactly() {
     let it = sums().run();
     let counts = [

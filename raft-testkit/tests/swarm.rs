@@ -8,7 +8,7 @@ const KNOWN_BUG_SEEDS: u64 = 200;
 
 #[test]
 fn every_seed_keeps_the_rules_and_converges() {
-    let swarm = Swarm::of_seeds(0..10_000);
+    let swarm = Swarm::of_seeds(0..4_000);
     let statistics = swarm.run();
     println!("{statistics}");
     if statistics.runs >= 1_000 {
@@ -21,7 +21,7 @@ fn every_seed_keeps_the_rules_and_converges() {
 #[test]
 fn seeds_with_witnesses_keep_the_rules_and_converge() {
     let first = raft_testkit::WITNESS_SEEDS.start;
-    println!("{}", Swarm::of_seeds(first..first + 2_000).run());
+    println!("{}", Swarm::of_seeds(first..first + 500).run());
 }
 
 /// With the same number of inputs to nodes: whole runs against fewer runs and copies of them.

@@ -1,7 +1,9 @@
 //! Every deployment under the same faults, in virtual time.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
-use raft_testkit::node_swarm::{Deployment, WorldPlan, WorldSwarm};
+use raft_testkit::node_swarm::{
+    Deployment, GroupSwarm, NodeSwarm, OperatorSwarm, WorldPlan, WorldSwarm,
+};
 
 fn text_of(plan: &WorldPlan) -> String {
     let mut text = Vec::new();
@@ -16,6 +18,8 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
         "admissions of successors",
         "damaged logs that were refused",
         "deletions on advice",
+        "machines of earlier clusters",
+        "merges",
         "moves",
         "repeated commands",
         "replacements by a healthy quorum",
@@ -36,6 +40,25 @@ fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     assert!(count("single nodes: Crash") > Some(0));
     assert_eq!(count("shards: Split"), Some(0));
     assert_eq!((count("single nodes: Split"), count("leases: ClockJump")), (None, None));
+}
+
+#[test]
+fn plan_names_its_features_and_its_kinds_as_the_pairs_do() {
+    let (plan, run) = (WorldPlan::of_seed(3), WorldSwarm::of_seeds(3..4).run());
+    let occurred = Vec::from_iter(run.pairs().into_iter().filter(|it| it.1 > 0).map(|it| it.0));
+    assert!(!occurred.is_empty());
+    assert!(occurred.iter().flat_map(|it| it.split(": ")).all(|name| plan.has(name)));
+    assert!(!plan.has("single nodes") && !WorldPlan::of_seed(0).has("Split"));
+}
+
+#[test]
+fn other_runners_keep_their_rules_under_the_added_faults() {
+    let nodes = NodeSwarm::of_seeds(0..2);
+    assert_ne!(nodes.clone().in_world().run(), nodes.run());
+    let groups = GroupSwarm::of_seeds(0..1);
+    assert_ne!(groups.clone().in_world().run(), groups.run());
+    let operator = OperatorSwarm::of_seeds(0..3);
+    assert_ne!(operator.clone().in_world().run(), operator.run());
 }
 
 #[test]

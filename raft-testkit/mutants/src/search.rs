@@ -160,6 +160,7 @@ fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result
         .args(["-c", "ulimit -t \"$0\" && exec \"$@\"", &(2 * seconds + 10).to_string()])
         .arg(runner)
         .args([seconds.to_string(), kind.to_string(), u8::from(mutant.with_witnesses).to_string()])
+        .args(&mutant.needs)
         .env("RAFT_MUTANT", number.to_string())
         .stderr(Stdio::null())
         .output()?;

@@ -36,6 +36,9 @@ pub(crate) struct Mutant {
     /// Whether it shows only during faults that last, or with orders that contradict each other, so that the world has to run.
     #[serde(default)]
     pub(crate) in_world: bool,
+    /// Features and kinds of steps without which the world cannot show it. The other seeds are skipped, to save time.
+    #[serde(default)]
+    pub(crate) needs: Vec<String>,
     /// Whether it is made in the life cycle of a cluster, so that an operator has to make mistakes.
     #[serde(default)]
     pub(crate) in_life_cycle: bool,

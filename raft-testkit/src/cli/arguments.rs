@@ -83,6 +83,9 @@ pub(crate) enum Command {
         /// Draws the deployment too, and checks progress and reports during the faults.
         #[arg(long, conflicts_with_all = ["cores", "groups", "operator", "shards"])]
         world: bool,
+        /// Adds the world's faults of machines and links to the runs of nodes, of groups, or with an operator.
+        #[arg(long, conflicts_with_all = ["cores", "shards", "world"])]
+        in_world: bool,
         /// Prints how often each feature has met each fault, and fails if a possible pair is missing.
         #[arg(long, requires = "world")]
         pairs: bool,

@@ -44,17 +44,20 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Swarm { seeds, world: true, pairs, shrink, .. } => {
             world::search(seeds, pairs, shrink)
         }
-        Command::Swarm { seeds, operator: true, .. } => swarm_with_operator(seeds),
+        Command::Swarm { seeds, operator: true, in_world, .. } => {
+            swarm_with_operator(seeds, in_world)
+        }
         Command::Swarm { seeds, shards: true, .. } => swarm_of_shards(seeds),
-        Command::Swarm { seeds, groups: true, .. } => swarm_of_groups(seeds),
-        Command::Swarm { seeds, cores: false, .. } => swarm(seeds),
+        Command::Swarm { seeds, groups: true, in_world, .. } => swarm_of_groups(seeds, in_world),
+        Command::Swarm { seeds, cores: false, in_world, .. } => swarm(seeds, in_world),
         Command::Swarm { seeds, cores: true, .. } => swarm_of_cores(seeds),
         Command::Repeat { plan, to, output } => repeat(&plan, to, output),
     }
 }
 
-fn swarm(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
+fn swarm(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
     let swarm = NodeSwarm::of_seeds(seeds);
+    let swarm = if in_world { swarm.in_world() } else { swarm };
     match swarm.search() {
         (statistics, None) => {
             output::print(&statistics.to_string()).map_err(CommandError::Output)?;
@@ -72,8 +75,9 @@ fn swarm(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
     }
 }
 
-fn swarm_of_groups(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
-    let (statistics, failure) = GroupSwarm::of_seeds(seeds).search();
+fn swarm_of_groups(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
+    let swarm = GroupSwarm::of_seeds(seeds);
+    let (statistics, failure) = if in_world { swarm.in_world() } else { swarm }.search();
     let Some(failure) = failure else {
         output::print(&statistics.to_string()).map_err(CommandError::Output)?;
         return Ok(ExitCode::SUCCESS);
@@ -95,8 +99,9 @@ fn swarm_of_shards(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn swarm_with_operator(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
-    let (statistics, failure) = OperatorSwarm::of_seeds(seeds).search();
+fn swarm_with_operator(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
+    let swarm = OperatorSwarm::of_seeds(seeds);
+    let (statistics, failure) = if in_world { swarm.in_world() } else { swarm }.search();
     if let Some(failure) = failure {
         output::print_error(&failure.to_string());
         return Ok(ExitCode::FAILURE);

@@ -92,7 +92,7 @@ impl Client {
             }
         })
         .await;
-        if proposed.is_err() && self.nodes.machine(node).pauses() == pauses {
+        if proposed.is_err() && self.nodes.machine(node).has_run_since(pauses) {
             let observed = format!("node {node} does not respond to write {number}");
             self.shared.violate("requests end in time, whatever the ports do", &observed);
         }

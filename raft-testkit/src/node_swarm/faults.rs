@@ -108,7 +108,7 @@ impl Faults {
             let snapshots = self.nodes.machines.snapshots(handle.identity());
             let ended = timeout(Operator::RESPONSE_TIME_MAX, handle.shutdown()).await;
             // A node whose process crashes or pauses meanwhile may not end.
-            let is_undisturbed = self.nodes.machine(node).pauses() == pauses;
+            let is_undisturbed = self.nodes.machine(node).has_run_since(pauses);
             if is_undisturbed && ended.is_err() {
                 let observed = format!("node {node} still runs");
                 self.shared.violate("shutdowns end in time, whatever the ports do", &observed);

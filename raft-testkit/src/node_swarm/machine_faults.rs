@@ -24,41 +24,10 @@ impl Machines {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the caller decides on the others")]
     pub(super) async fn cause(&self, node: NodeId, fault: Fault) -> Option<Fault> {
         self.shared.log(format_args!("node {node}: {fault:?}"));
-        let (machine, time) = (self.get(node), Duration::from_millis);
+        self.record(node, &fault);
+        let time = Duration::from_millis;
         match fault {
             Fault::Pause { millis } => self.pause(node, time(millis)).await,
-            Fault::SlowDisk { work_millis_max, millis } => {
-                self.shared.count(|count| count.slow_disks += 1);
-                lasting(millis, |is_on| {
-                    machine.set_work_millis_max(if is_on { work_millis_max } else { 2 })
-                })
-                .await;
-            }
-            Fault::HangDisk { millis } => self.hang(node, NodeThread::Log, time(millis)).await,
-            Fault::HangMachine { millis } => self.hang(node, NodeThread::Apply, time(millis)).await,
-            Fault::SlowMachine { work_millis_min, millis } => {
-                slow_down(machine, NodeThread::Apply, time(work_millis_min), time(millis)).await;
-            }
-            Fault::SlowSnapshotStore { work_millis_min, millis } => {
-                slow_down(machine, NodeThread::Snapshot, time(work_millis_min), time(millis)).await;
-            }
-            Fault::FailNext { call, millis } => {
-                machine.faults().failing.push(call);
-                sleep(time(millis)).await;
-                machine.faults().failing.retain(|&failing| failing != call);
-            }
-            Fault::FullDisk { free_bytes, millis } => {
-                self.observers.with(node).for_each(|it| it.on_little_space(node, free_bytes));
-                lasting(millis, |is_on| machine.faults().free_bytes = is_on.then_some(free_bytes))
-                    .await;
-            }
-            Fault::ReportAgain { millis } => {
-                lasting(millis, |is_on| machine.faults().repeats_reports = is_on).await
-            }
-            Fault::Clock { jump_millis, percent } => {
-                self.shared.count(|count| count.clock_changes += 1);
-                machine.change_clock(time(jump_millis), percent);
-            }
             Fault::Cut { to, both_directions, millis } => {
                 self.cut(node, &to, both_directions, millis).await
             }
@@ -73,7 +42,7 @@ impl Machines {
                 self.network.corrupt_transfers(node, time(millis));
                 sleep(time(millis)).await;
             }
-            other => return Some(other),
+            other => return self.get(node).cause(other).await,
         }
         None
     }
@@ -119,14 +88,18 @@ impl Machines {
         observers().for_each(|it| it.on_liveness(node, Liveness::Up, RecordKind::Unblocked));
     }
 
-    async fn hang(&self, node: NodeId, thread: NodeThread, time: Duration) {
-        self.shared.count(|count| match thread {
-            NodeThread::Log => count.hung_disks += 1,
-            NodeThread::Apply => count.hung_machines += 1,
-            NodeThread::Read | NodeThread::Snapshot => {}
-        });
-        self.get(node).hang(thread, time);
-        sleep(time).await;
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others count where they take effect")]
+    fn record(&self, node: NodeId, fault: &Fault) {
+        match *fault {
+            Fault::SlowDisk { .. } => self.shared.count(|count| count.slow_disks += 1),
+            Fault::HangDisk { .. } => self.shared.count(|count| count.hung_disks += 1),
+            Fault::HangMachine { .. } => self.shared.count(|count| count.hung_machines += 1),
+            Fault::Clock { .. } => self.shared.count(|count| count.clock_changes += 1),
+            Fault::FullDisk { free_bytes, .. } => {
+                self.observers.with(node).for_each(|it| it.on_little_space(node, free_bytes));
+            }
+            _ => {}
+        }
     }
 
     async fn late_offers(&self, node: NodeId, time: Duration) {
@@ -136,6 +109,49 @@ impl Machines {
             sleep(self.shared.millis(50..500)).await;
         }
     }
+}
+
+impl Machine {
+    /// Causes a fault of this machine's clock, threads or disk, and returns when it has ended. Returns any other fault at
+    /// once. Calls that fail and a full disk reach only the stores of the kit's own runs.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller decides on the others")]
+    pub async fn cause(&self, fault: Fault) -> Option<Fault> {
+        let time = Duration::from_millis;
+        match fault {
+            Fault::SlowDisk { work_millis_max, millis } => {
+                let set = |is_on| self.set_work_millis_max(if is_on { work_millis_max } else { 2 });
+                lasting(millis, set).await;
+            }
+            Fault::HangDisk { millis } => hang(self, NodeThread::Log, time(millis)).await,
+            Fault::HangMachine { millis } => hang(self, NodeThread::Apply, time(millis)).await,
+            Fault::SlowMachine { work_millis_min, millis } => {
+                slow_down(self, NodeThread::Apply, time(work_millis_min), time(millis)).await;
+            }
+            Fault::SlowSnapshotStore { work_millis_min, millis } => {
+                slow_down(self, NodeThread::Snapshot, time(work_millis_min), time(millis)).await;
+            }
+            Fault::FailNext { call, millis } => {
+                self.faults().failing.push(call);
+                sleep(time(millis)).await;
+                self.faults().failing.retain(|&failing| failing != call);
+            }
+            Fault::FullDisk { free_bytes, millis } => {
+                lasting(millis, |is_on| self.faults().free_bytes = is_on.then_some(free_bytes))
+                    .await;
+            }
+            Fault::ReportAgain { millis } => {
+                lasting(millis, |is_on| self.faults().repeats_reports = is_on).await;
+            }
+            Fault::Clock { jump_millis, percent } => self.change_clock(time(jump_millis), percent),
+            other => return Some(other),
+        }
+        None
+    }
+}
+
+async fn hang(machine: &Machine, thread: NodeThread, time: Duration) {
+    machine.hang(thread, time);
+    sleep(time).await;
 }
 
 /// Turns a fault on, and off after so many milliseconds.

@@ -13,6 +13,7 @@ use super::run::{self, Outcome};
 use super::shrink::shrink;
 use super::statistics::NodeStatistics;
 use super::workload::Workload;
+use super::world::added_faults;
 use crate::seeds;
 use crate::trace::files;
 use crate::trace::record::Trace;
@@ -21,6 +22,7 @@ use crate::trace::record::Trace;
 #[derive(Clone)]
 pub struct NodeSwarm {
     seeds: Range<u64>,
+    is_in_world: bool,
     /// Makes that of the run with a seed.
     workload: Arc<dyn Fn(u64) -> Arc<dyn Workload> + Send + Sync>,
 }
@@ -44,7 +46,7 @@ impl NodeSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, workload: Arc::new(workload_of) }
+        Self { seeds, is_in_world: false, workload: Arc::new(workload_of) }
     }
 
     /// Runs nodes around a state machine of your own. `workload` makes the one of a run.
@@ -55,6 +57,23 @@ impl NodeSwarm {
     ) -> Self {
         self.workload = Arc::new(move |_| Arc::new(workload()));
         self
+    }
+
+    /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
+    /// rules stay the same.
+    #[must_use]
+    pub const fn in_world(mut self) -> Self {
+        self.is_in_world = true;
+        self
+    }
+
+    fn plan_of(&self, seed: u64) -> NodePlan {
+        let mut plan = NodePlan::of_seed(seed);
+        if self.is_in_world {
+            plan.faults.extend(added_faults(seed, plan.nodes));
+            plan.faults.sort_by_key(|it| it.at_millis);
+        }
+        plan
     }
 
     /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.
@@ -78,7 +97,7 @@ impl NodeSwarm {
     #[must_use]
     pub fn search(&self) -> (NodeStatistics, Option<NodeFailure>) {
         let run = |seed| {
-            let plan = NodePlan::of_seed(seed);
+            let plan = self.plan_of(seed);
             let Outcome { statistics, violation, events, trace, .. } =
                 run::run(&plan, (self.workload)(plan.seed), false);
             (statistics, violation.map(|violation| NodeFailure { plan, violation, events, trace }))
@@ -134,7 +153,7 @@ impl NodeSwarm {
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run::run(&NodePlan::of_seed(seed), (self.workload)(seed), false).digest
+        run::run(&self.plan_of(seed), (self.workload)(seed), false).digest
     }
 }
 

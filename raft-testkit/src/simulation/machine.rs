@@ -171,7 +171,7 @@ impl Machine {
     }
 
     /// Ends every fault. A call that hangs or is slow still takes its time.
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         let mut faults = self.faults();
         (faults.failing, faults.free_bytes, faults.repeats_reports) = (Vec::new(), None, false);
         drop(faults);
@@ -195,6 +195,11 @@ impl Machine {
     /// How often a pause of the process began or ended.
     pub(crate) fn pauses(&self) -> u64 {
         self.state().pauses
+    }
+
+    /// Whether the process has had its processor time ever since [`Machine::pauses`] returned this.
+    pub(crate) fn has_run_since(&self, pauses: u64) -> bool {
+        self.pauses() == pauses && !self.is_paused()
     }
 
     /// Lets a node measure the free space of the disk. `unlimited` is what it reads while that has no limit.

@@ -19,6 +19,7 @@ use crate::node_swarm::replayed;
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
+use crate::node_swarm::world::cause_added_faults;
 use crate::trace::record::Trace;
 
 /// More than any run takes.
@@ -26,6 +27,15 @@ const RUN_MAX: Duration = Duration::from_secs(900);
 
 /// Makes the workload of one group, for a number that differs between groups and runs.
 pub(super) type Workloads = Arc<dyn Fn(u64) -> Arc<dyn Workload> + Send + Sync>;
+
+/// Which faults a run has.
+#[derive(Clone, Default)]
+pub(super) struct Faults {
+    /// Without a plan they are random.
+    pub(super) plan: Option<Vec<PlannedFault>>,
+    /// Whether those of the world are added.
+    pub(super) are_of_world: bool,
+}
 
 /// How a run ended.
 pub(super) struct Outcome {
@@ -38,13 +48,8 @@ pub(super) struct Outcome {
     pub(super) traces: Vec<Trace>,
 }
 
-/// Carries out the run of a seed on a runtime of its own. Without a plan its faults are random.
-pub(super) fn run(
-    seed: u64,
-    workloads: &Workloads,
-    plan: Option<&[PlannedFault]>,
-    traces: bool,
-) -> Outcome {
+/// Carries out the run of a seed on a runtime of its own.
+pub(super) fn run(seed: u64, workloads: &Workloads, chosen: &Faults, traces: bool) -> Outcome {
     let runtime = paused_runtime();
     let (mut outcome, groups) = runtime.block_on(async {
         let world = Arc::new(Shared::new(seed));
@@ -55,7 +60,7 @@ pub(super) fn run(
             Arc::new(Group::new(GroupId(id), size, seed, workloads(seed.wrapping_add(id)), traces))
         };
         let hosts = Arc::new(Hosts::new(&world, setup, (0..setup.groups).map(group).collect()));
-        if timeout(RUN_MAX, run_on(&hosts, plan)).await.is_err() {
+        if timeout(RUN_MAX, run_on(&hosts, chosen)).await.is_err() {
             world.violate("runs end", "this one does not");
         }
         let outcome = outcome_of(&hosts);
@@ -77,7 +82,7 @@ pub(super) fn run(
     outcome
 }
 
-async fn run_on(hosts: &Arc<Hosts>, plan: Option<&[PlannedFault]>) {
+async fn run_on(hosts: &Arc<Hosts>, chosen: &Faults) {
     let world = &hosts.world;
     for node in hosts.ids() {
         tokio::spawn(Arc::clone(hosts).keep_running(node));
@@ -88,10 +93,13 @@ async fn run_on(hosts: &Arc<Hosts>, plan: Option<&[PlannedFault]>) {
     }
     let clients: JoinSet<()> =
         hosts.groups.iter().map(|it| work_in_bursts(hosts.client(it))).collect();
-    match plan {
+    let added = cause_added_faults(Arc::clone(hosts), |it| &it.machines, hosts.setup.seed);
+    let added = JoinSet::from_iter(chosen.are_of_world.then_some(added));
+    match &chosen.plan {
         Some(plan) => faults::carry_out(hosts, plan).await,
         None => faults::cause_faults(hosts, world.millis(5_000..25_000)).await,
     }
+    added.join_all().await;
     world.end_faults();
     hosts.groups.iter().for_each(|group| group.shared.end_faults());
     hosts.machines.repair();

@@ -8,7 +8,7 @@ use std::{fmt, io};
 use raft_core::GroupId;
 
 use super::faults::is_of_hosts;
-use super::run::{self, Workloads};
+use super::run::{self, Faults, Workloads};
 use super::statistics::GroupStatistics;
 use crate::node_swarm::disk_journal::workload_of;
 use crate::node_swarm::plan::PlannedFault;
@@ -48,7 +48,7 @@ use crate::trace::record::Trace;
 pub struct GroupSwarm {
     seeds: Range<u64>,
     workloads: Workloads,
-    plan: Option<Vec<PlannedFault>>,
+    faults: Faults,
 }
 
 /// A run of many groups in which a rule was violated.
@@ -71,7 +71,7 @@ impl GroupSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, workloads: Arc::new(workload_of), plan: None }
+        Self { seeds, workloads: Arc::new(workload_of), faults: Faults::default() }
     }
 
     /// Runs the groups around a state machine of your own. `workload` makes that of one group in one run.
@@ -99,7 +99,15 @@ impl GroupSwarm {
             assert!(is_of_hosts(fault), "{fault:?} is for single nodes: use a NodePlan");
         }
         faults.sort_by_key(|planned| planned.at_millis);
-        self.plan = Some(faults);
+        self.faults.plan = Some(faults);
+        self
+    }
+
+    /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
+    /// rules stay the same.
+    #[must_use]
+    pub const fn in_world(mut self) -> Self {
+        self.faults.are_of_world = true;
         self
     }
 
@@ -121,7 +129,7 @@ impl GroupSwarm {
     #[must_use]
     pub fn search(&self) -> (GroupStatistics, Option<GroupFailure>) {
         let run = |seed| {
-            let outcome = run::run(seed, &self.workloads, self.plan.as_deref(), false);
+            let outcome = run::run(seed, &self.workloads, &self.faults, false);
             let (events, traces) = (outcome.events, Vec::new());
             let failure =
                 |(group, violation)| GroupFailure { seed, group, violation, events, traces };
@@ -137,13 +145,13 @@ impl GroupSwarm {
     /// Runs one seed, and returns the trace of each group, from group 0 on.
     #[must_use]
     pub fn traces(&self, seed: u64) -> Vec<Trace> {
-        run::run(seed, &self.workloads, self.plan.as_deref(), true).traces
+        run::run(seed, &self.workloads, &self.faults, true).traces
     }
 
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run::run(seed, &self.workloads, self.plan.as_deref(), false).digest
+        run::run(seed, &self.workloads, &self.faults, false).digest
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId, RoleKind};
 use raft_server_node::NodeHandle;
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::backup::Backup;
@@ -13,6 +14,7 @@ use super::directory::Directory;
 use super::site::{Configuration, Member, Site};
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::operator::promotion;
+use crate::node_swarm::world::cause_added_faults;
 
 /// How long the operator waits for a response.
 pub(super) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(3);
@@ -23,11 +25,24 @@ pub(super) struct Operator {
     /// Each has the state of every group.
     pub(super) backups: Vec<BTreeMap<GroupId, Backup>>,
     old_copies: BTreeMap<NodeId, Directory>,
+    /// Held while the faults of the world happen.
+    faults: Arc<Mutex<()>>,
 }
 
 impl Operator {
     pub(super) fn new(site: &Arc<Site>) -> Self {
-        Self { site: Arc::clone(site), backups: Vec::new(), old_copies: BTreeMap::new() }
+        let (backups, old_copies, faults) = Default::default();
+        Self { site: Arc::clone(site), backups, old_copies, faults }
+    }
+
+    /// Begins the faults of a plan of the world, unless those of an earlier one go on.
+    pub(super) fn let_faults_happen(&self) {
+        let Ok(happening) = Arc::clone(&self.faults).try_lock_owned() else { return };
+        let (site, seed) = (Arc::clone(&self.site), self.site.shared.below(u64::MAX));
+        tokio::spawn(async move {
+            cause_added_faults(site, |it| &it.machines, seed).await;
+            drop(happening);
+        });
     }
 
     pub(super) async fn take_step(&mut self) {
@@ -59,6 +74,7 @@ impl Operator {
     /// Repairs the network, and waits until the nodes that run have done their duties.
     pub(super) async fn calm(&self) {
         let (site, network) = (&self.site, &self.site.machines.network);
+        drop(self.faults.lock().await);
         site.step("calm phases", format_args!("connects all nodes, and waits"));
         self.links().for_each(|(from, to)| network.heal(from, to));
         network.set_conditions(Conditions::GOOD);

@@ -25,11 +25,11 @@ pub(super) struct Outcome {
 }
 
 /// Runs a seed on a runtime of its own.
-pub(super) fn run(seed: u64) -> Outcome {
+pub(super) fn run(seed: u64, is_in_world: bool) -> Outcome {
     paused_runtime().block_on(async {
         let shared = Arc::new(Shared::new(seed));
         let site = Arc::new(Site::new(&shared, Setup::draw(seed, &shared)));
-        if timeout(RUN_MAX, operate(&site)).await.is_err() {
+        if timeout(RUN_MAX, operate(&site, is_in_world)).await.is_err() {
             shared.violate("runs end", "this one does not");
         }
         // Hosts and their stores refer to each other.
@@ -38,19 +38,27 @@ pub(super) fn run(seed: u64) -> Outcome {
         let (steps, mut counts) = (std::mem::take(&mut state.steps), state.counts.clone());
         counts.add("messages", shared.statistics().messages);
         counts.add("snapshots", shared.statistics().snapshots);
-        let failure =
-            |violation| OperatorFailure { seed, violation, steps, events: shared.events() };
+        let failure = |violation| OperatorFailure {
+            seed,
+            violation,
+            steps,
+            events: shared.events(),
+            is_in_world,
+        };
         Outcome { counts, failure: shared.violation().map(failure), digest: shared.final_digest() }
     })
 }
 
-async fn operate(site: &Arc<Site>) {
+async fn operate(site: &Arc<Site>, is_in_world: bool) {
     for member in site.members() {
         tokio::spawn(clients::run(Arc::clone(site), member));
     }
     let (shared, mut operator) = (&site.shared, Operator::new(site));
     operator.begin().await;
     for _ in 0..4 + shared.below(16) {
+        if is_in_world {
+            operator.let_faults_happen();
+        }
         sleep(shared.millis(0..if shared.one_in(3) { 200 } else { 4_000 })).await;
         site.check_origins();
         site.check_copies();

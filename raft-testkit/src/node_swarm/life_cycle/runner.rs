@@ -59,6 +59,7 @@ const EXPECTED: &[&str] = &[
 #[derive(Clone, Debug)]
 pub struct OperatorSwarm {
     seeds: Range<u64>,
+    is_in_world: bool,
 }
 
 /// How often each kind of event happened in the runs of an [`OperatorSwarm`].
@@ -69,7 +70,15 @@ impl OperatorSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub const fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds }
+        Self { seeds, is_in_world: false }
+    }
+
+    /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
+    /// rules stay the same.
+    #[must_use]
+    pub const fn in_world(mut self) -> Self {
+        self.is_in_world = true;
+        self
     }
 
     /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.
@@ -88,7 +97,7 @@ impl OperatorSwarm {
     #[must_use]
     pub fn search(&self) -> (OperatorStatistics, Option<OperatorFailure>) {
         let run = |seed| {
-            let outcome = run(seed);
+            let outcome = run(seed, self.is_in_world);
             (outcome.counts, outcome.failure)
         };
         let (total, failure) = seeds::search(&self.seeds, run, Counts::merge);
@@ -98,7 +107,7 @@ impl OperatorSwarm {
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run(seed).digest
+        run(seed, self.is_in_world).digest
     }
 }
 

@@ -43,8 +43,9 @@ pub(super) fn on_proposal(command: &[u8]) {
             Caller::Client(call) => Proposer::Client(*call),
             Caller::Task { node, machine, is_for_leader } => {
                 if let Some(time) = ledger.task_pause.take() {
-                    ledger.note(format!("node {} is paused while its task proposes", node.identity().node));
-let machine = Arc::clone(machine);
+                    let id = node.identity().node;
+                    ledger.note(format!("node {id} is paused while its task proposes"));
+                    let machine = Arc::clone(machine);
                     machine.pause();
                     tokio::spawn(async move {
                         tokio::time::sleep(time).await;

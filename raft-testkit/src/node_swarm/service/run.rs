@@ -30,6 +30,7 @@ use crate::node_swarm::plan::{Fault, PlannedFault};
 use crate::node_swarm::run::{paused_runtime, states};
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::statistics::NodeStatistics;
+use crate::node_swarm::world::cause_added_faults;
 use crate::simulation::Machine;
 
 /// In this time after the last step every call has ended, and every node serves.
@@ -149,7 +150,8 @@ impl Run {
         self.prepare().await;
         let begun = *self.deployment.ledger.lock().begun.insert(Instant::now());
         self.deployment.is_prepared.send_replace(true);
-        let mut faults = JoinSet::new();
+        let added = cause_added_faults(Arc::clone(&self.nodes), |it| &it.machines, plan.seed);
+        let mut faults = JoinSet::from_iter(self.deployment.subject.is_in_world.then_some(added));
         for Step { at_millis, node, action } in plan.steps.iter().cloned() {
             sleep_until(begun + Duration::from_millis(at_millis)).await;
             let run = Arc::clone(self);

@@ -32,6 +32,7 @@ pub(super) struct Subject {
     pub(super) generator: Arc<dyn Generator>,
     /// In each run.
     pub(super) requests: usize,
+    pub(super) is_in_world: bool,
     pub(super) setup: Vec<Bytes>,
     pub(super) model: Option<MakeModel>,
     pub(super) invariants: Vec<Invariant>,
@@ -59,6 +60,7 @@ impl Subject {
             old,
             generator,
             requests: 60,
+            is_in_world: false,
             migration_keeps_answers: true,
             run_time_max: Duration::from_secs(120),
             setup,

@@ -204,6 +204,13 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         self
     }
 
+    /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
+    /// checks stay the same. A report does not list these faults, and [`repeat`](Self::repeat) needs this call too.
+    pub const fn in_world(mut self) -> Self {
+        self.subject.is_in_world = true;
+        self
+    }
+
     /// The real time after which one run counts as hung. Its thread is left behind. The default is two minutes.
     pub const fn run_time_max(mut self, time: Duration) -> Self {
         self.subject.run_time_max = time;

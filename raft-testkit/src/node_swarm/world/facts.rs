@@ -67,6 +67,10 @@ impl Facts {
         self.members.contains_key(&member)
     }
 
+    pub(super) fn has_had(&self, group: GroupId, node: NodeId) -> bool {
+        self.members.keys().any(|it| (it.0, it.1) == (group, node))
+    }
+
     pub(super) fn waits(&self, member: MemberId) -> [Option<LogIndex>; 2] {
         self.members.get(&member).map(|it| it.waits).unwrap_or_default()
     }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{NodeId, Prng};
+use raft_core::{LogId, NodeId, Prng};
 use raft_server_groups::shards::Activity;
+use raft_storage::SnapshotStores;
 use tokio::time::{sleep, timeout};
 
 use super::kinds::Kind;
@@ -29,7 +30,7 @@ pub(super) async fn take(world: Arc<World>, mut step: Step) {
             *ledger.state().statistics.pairs.entry((it, step.kind)).or_default() += 1
         });
     };
-    if let Some(fault) = of_machine(&world, &step) {
+    if let Some(fault) = of_machine(&step, world.setup.voters, world.setup.reserve().get()) {
         note();
         world.machines.cause(step.node, fault).await;
         return;
@@ -43,14 +44,10 @@ pub(super) async fn take(world: Arc<World>, mut step: Step) {
 
 /// The fault of a machine or of the network that a step stands for, if it is one.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others concern a program or its data")]
-fn of_machine(world: &World, step: &Step) -> Option<Fault> {
+pub(super) fn of_machine(step: &Step, voters: u64, machines: u64) -> Option<Fault> {
     let (Step { node, other, millis, .. }, prng) = (*step, &mut Prng::new(step.details));
-    let others = || world.machines.ids().into_iter().filter(|&it| it != node).collect();
-    let other = vec![if other == node {
-        NodeId(node.get() % world.setup.reserve().get() + 1)
-    } else {
-        other
-    }];
+    let others = || (1..=machines).map(NodeId).filter(|&it| it != node).collect();
+    let other = vec![if other == node { NodeId(node.get() % machines + 1) } else { other }];
     let short = if u128::from(millis) < FOR_GOOD.as_millis() {
         millis.min(UNHEALABLE_MILLIS_MAX)
     } else {
@@ -77,7 +74,7 @@ fn of_machine(world: &World, step: &Step) -> Option<Fault> {
         Kind::Isolate => Fault::Cut { to: others(), both_directions: true, millis },
         Kind::Strand => {
             let mut to: Vec<_> = others();
-            to.retain(|&it| it != step.other && it.get() != 1 + step.details % world.setup.voters);
+            to.retain(|&it| it != step.other && it.get() != 1 + step.details % voters);
             Fault::Cut { to, both_directions: true, millis }
         }
         Kind::Mute => Fault::Cut { to: others(), both_directions: false, millis },
@@ -145,9 +142,19 @@ fn lose_data(world: &World, step: &Step, prng: &mut Prng) -> Option<()> {
         let (disk, installation) = world.state().shelf.remove(&node)?;
         world.count("machines of earlier clusters");
         world.install(node, disk, installation);
+    } else if step.kind == Kind::DamagedCheckpoint {
+        let group = world.member(node, step.key)?.identity().group;
+        stop_for_damage(world, step);
+        let stores = world.machines.disk(node).snapshots.restarted();
+        let is_checkpoint = |it: &(_, _)| it.0 == group && !world.is_of_disk(node, it.1);
+        let (_, checkpoints) = stores.list().ok()?.into_iter().find(is_checkpoint)?;
+        let store = stores.of_group(group, checkpoints).ok()?;
+        let last = store.latest()?.last;
+        // An empty one cannot be decoded.
+        let next = store.create(LogId::new(last.term, last.index.next()), Default::default());
+        next.ok()?.finish().ok()?;
     } else {
-        world.stop(node, Duration::from_millis(step.millis));
-        world.installation(node, |it| (it.was_damaged, it.is_suspect) = (true, true));
+        stop_for_damage(world, step);
         let bit = 1 << prng.below(8);
         let damage = |bytes: &mut Vec<u8>, at: usize| {
             if step.kind == Kind::FlippedBit { bytes[at] ^= bit } else { bytes.truncate(at) }
@@ -157,6 +164,11 @@ fn lose_data(world: &World, step: &Step, prng: &mut Prng) -> Option<()> {
         }
     }
     Some(())
+}
+
+fn stop_for_damage(world: &World, step: &Step) {
+    world.stop(step.node, Duration::from_millis(step.millis));
+    world.installation(step.node, |it| (it.was_damaged, it.is_suspect) = (true, true));
 }
 
 /// A merge lasts only a moment.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{Membership, NodeId};
+use raft_server_node::NodeHandle;
 use tokio::time::sleep;
 
 use super::clients::{any_key, append_at_leader};
@@ -41,6 +42,10 @@ pub(super) async fn begin(world: &Arc<World>) {
         run_earlier_cluster(world).await;
     }
     found(world, 1).await;
+    for _ in 0..if setup.is_mild { 0 } else { shared.below(3) } {
+        split_at(world, any_key(world)).await;
+    }
+    settle_founders(world).await;
     shared.begin_faults();
 }
 
@@ -49,12 +54,9 @@ async fn run_earlier_cluster(world: &World) {
     let first = 1 + world.shared.below(world.setup.spares + 1);
     found(world, first).await;
     for _ in 0..4 {
-        let (key, time_max) = (any_key(world), world.setup.response_time_max());
-        let Some(leader) = world.leader(key).and_then(|it| world.member(it, key)) else { continue };
-        if let Some(shards) = world.shards(leader.identity().node) {
-            drop(shards.split(leader.identity().group, &[key], None, time_max).await);
+        if let Some(leader) = split_at(world, any_key(world)).await {
+            drop(leader.transfer_leadership_within(None, world.setup.response_time_max()).await);
         }
-        drop(leader.transfer_leadership_within(None, time_max).await);
     }
     let shelved =
         |node| (node, (world.machines.disk(node), world.installation(node, |it| it.clone())));
@@ -64,17 +66,28 @@ async fn run_earlier_cluster(world: &World) {
     state.idle_sessions.clear();
 }
 
+/// Splits the shard of a key, if it is in one. Returns the leader that its group had.
+async fn split_at(world: &World, key: u8) -> Option<NodeHandle> {
+    let leader = world.member(world.leader(key)?, key)?;
+    if let Some(shards) = world.shards(leader.identity().node) {
+        let time_max = world.setup.response_time_max();
+        drop(shards.split(leader.identity().group, &[key], None, time_max).await);
+    }
+    Some(leader)
+}
+
 /// Empties all disks, and creates a cluster on the machines from `first` on.
 async fn found(world: &World, first: u64) {
     let voters = (first..first + world.setup.voters).map(NodeId);
     let witnesses = voters.clone().filter(|&node| world.setup.is_witness(node));
     let founders = witnesses.fold(Membership::of_voters(voters.clone()), Membership::with_witness);
     world.machines.ids().into_iter().for_each(|node| world.wipe(node));
-    voters
-        .clone()
-        .for_each(|node| world.installation(node, |it| it.founds = Some(founders.clone())));
-    let is_pinned =
-        |membership: &Membership| voters.clone().all(|it| membership.incarnation(it).is_some());
+    voters.for_each(|node| world.installation(node, |it| it.founds = Some(founders.clone())));
+    settle_founders(world).await;
+}
+
+async fn settle_founders(world: &World) {
+    let is_pinned = |all: &Membership| all.voters.iter().all(|&it| all.incarnation(it).is_some());
     for key in 0..KEYS {
         while append_at_leader(world, key).await.is_none()
             || !world.groups().iter().all(|(_, membership)| is_pinned(membership))

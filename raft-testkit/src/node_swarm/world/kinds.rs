@@ -47,6 +47,8 @@ pub(super) enum Kind {
     EarlierDisk,
     FlippedBit,
     FileCutShort,
+    /// That of one shard in a `MemoryEngine`.
+    DamagedCheckpoint,
     Split,
     Merge,
     Abort,
@@ -102,6 +104,7 @@ impl Kind {
         Self::EarlierDisk,
         Self::FlippedBit,
         Self::FileCutShort,
+        Self::DamagedCheckpoint,
     ];
     pub(super) const ORDERS: &[Self] = &[
         Self::Split,
@@ -124,12 +127,20 @@ impl Kind {
         [Self::LASTING, Self::SUDDEN, Self::ORDERS].into_iter().flatten().copied()
     }
 
+    /// Whether it occurs only in the runs that have paid for its preparation. None of these goes without it.
+    pub(super) const fn is_prepared(self) -> bool {
+        matches!(
+            self,
+            Self::EarlierDisk | Self::FlippedBit | Self::FileCutShort | Self::DamagedCheckpoint
+        )
+    }
+
     /// How often it is drawn. A merge often finds its shards apart, and then moves one.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the usual weight")]
     pub(super) const fn weight(self) -> usize {
         match self {
             Self::Merge => 5,
-            Self::Crash | Self::CrashInMerge => 4,
+            Self::Crash | Self::CrashInMerge | Self::EarlierDisk => 4,
             Self::Split | Self::Isolate => 3,
             Self::Abort | Self::Move | Self::Network => 2,
             _ => 1,
@@ -146,9 +157,12 @@ impl Kind {
             Self::Decommission | Self::Drain => setup.deployment.has_hosts() && !setup.is_mild,
             Self::ClockJump | Self::ClockRate => !setup.has_leases,
             Self::FlippedBit | Self::FileCutShort => setup.has_files,
+            Self::DamagedCheckpoint => {
+                setup.deployment == Deployment::Shards && !setup.shares_engine && !setup.is_mild
+            }
             Self::EarlierDisk => setup.has_earlier_cluster,
-            Self::SmallDisk
-            | Self::Leave
+            Self::SmallDisk => setup.measures_disks && !setup.is_mild,
+            Self::Leave
             | Self::Add
             | Self::Remove
             | Self::Demote

@@ -13,6 +13,7 @@ mod founding;
 mod kinds;
 mod ledger;
 mod orders;
+mod own_nodes;
 mod plan;
 mod programs;
 mod progress;
@@ -23,6 +24,7 @@ mod state;
 mod statistics;
 mod truth;
 
+pub(super) use self::own_nodes::{added_faults, cause_added_faults};
 pub use self::plan::WorldPlan;
 pub use self::runner::{ShardSwarm, WorldFailure, WorldSwarm};
 pub use self::setup::Deployment;

@@ -104,13 +104,18 @@ async fn add(
     time: Duration,
 ) -> Result<(), BoxError> {
     world.ledger().state().may_resize = true;
-    world.installation(node, |it| it.was_added = true);
+    note_addition(world, member, node);
     let peer = PeerAddress::new(node, "");
     if world.setup.is_witness(node) {
         Ok(member.add_witness(peer, time).await?)
     } else {
         Ok(member.add_member(peer, time).await?)
     }
+}
+
+fn note_addition(world: &World, member: &NodeHandle, node: NodeId) {
+    let had_member = world.ledger().state().facts.has_had(member.identity().group, node);
+    world.installation(node, |it| it.was_added |= had_member);
 }
 
 /// Removes a learner, also the destination of a move, or adds one.
@@ -124,7 +129,7 @@ async fn change_learners(
     let change = if let Some(&node) = raft.membership.learners.first() {
         MembershipChange::Remove { node }
     } else {
-        world.installation(node, |it| it.was_added = true);
+        note_addition(world, member, node);
         let info = if world.setup.is_witness(node) { info.into_witness() } else { info };
         MembershipChange::AddLearner { node, info }
     };
@@ -167,7 +172,9 @@ async fn reshape(world: &World, step: &Step, node: NodeId, time: Duration) -> Re
         let busy = shards.list().into_iter().find(|it| it.activity().is_some());
         shards.abort(busy.ok_or("no shard is busy")?.group, time).await?;
     } else {
-        merge(world, node, &shards, &shard, time).await?;
+        // The last shard has no next one.
+        let target = Some(shard).filter(|it| it.keys.end.is_some()).or_else(|| shards.find(&[0]));
+        merge(world, node, &shards, &target.ok_or("it has no other shard")?, time).await?;
     }
     Ok(())
 }
@@ -241,7 +248,13 @@ async fn admit_successors(world: &World, leader: &NodeHandle, time: Duration) {
             world.count("admissions of successors");
             // An admission takes the vote of a member, and then gives it one, also if it had none.
             world.ledger().state().may_resize = true;
-            drop(leader.replace_member(node, incarnation, time).await);
+            let replaced = leader.replace_member(node, incarnation, time).await;
+            if replaced.is_err_and(|it| it.to_string().contains("remove a witness first"))
+                && let Some(&witness) = members.voters.iter().find(|&&it| members.is_witness(it))
+            {
+                world.count("removals of a witness on advice");
+                drop(leader.remove_member(witness, time).await);
+            }
         }
     }
 }

@@ -59,6 +59,13 @@ impl WorldPlan {
         self.seed
     }
 
+    /// Whether it has a feature, or a step of a kind. They have the names in [`pairs`](super::WorldStatistics::pairs).
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        self.setup.features().any(|it| it == name)
+            || self.steps.iter().any(|it| format!("{:?}", it.kind) == name)
+    }
+
     pub(super) fn of_deployment(seed: u64, deployment: Deployment) -> Self {
         Self::draw(seed, |prng| Setup::draw(deployment, prng))
     }
@@ -117,7 +124,8 @@ impl WorldPlan {
 
     fn kinds(&self, all: &[Kind], prng: &mut Prng) -> Vec<Kind> {
         let occurring = all.iter().filter(|kind| kind.occurs_in(&self.setup));
-        let chosen = occurring.filter(|_| self.setup.is_mild || prng.one_in(2));
+        let chosen =
+            occurring.filter(|it| self.setup.is_mild || it.is_prepared() || prng.one_in(2));
         chosen.flat_map(|&kind| repeat_n(kind, kind.weight())).collect()
     }
 

@@ -159,7 +159,7 @@ impl Program {
         let (settings, limits) =
             world.shared.random(|prng| (setup.settings(prng), setup.limits(prng)));
         let (program, measuring) = (self.clone(), self.clone());
-        let builder = world
+        let mut builder = world
             .machines
             .ports(self.node, true)?
             .of_host()
@@ -170,10 +170,13 @@ impl Program {
             .limits(limits)
             .host_liveness(setup.has_liveness)
             .spread_leaders(setup.spreads_leaders)
-            .collect_removed(setup.deletes_removed)
-            .reserve_bytes(RESERVE_BYTES)
-            .free_bytes(self.free_bytes())
-            .snapshot_options(move |it| it.disk(RESERVE_BYTES, measuring.free_bytes()));
+            .collect_removed(setup.deletes_removed);
+        if setup.measures_disks {
+            builder = builder
+                .reserve_bytes(RESERVE_BYTES)
+                .free_bytes(self.free_bytes())
+                .snapshot_options(move |it| it.disk(RESERVE_BYTES, measuring.free_bytes()));
+        }
         let host = match setup.sleep_millis {
             Some(millis) => {
                 builder.sleep_after(std::time::Duration::from_millis(millis)).start().await?

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{NodeId, RoleKind};
+use raft_core::{Identity, NodeId, RoleKind};
 use raft_server_groups::Decommission;
+use raft_server_node::NodeHandle;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::clients::{any_key, append_at_leader};
 use super::engines::KEYS;
 use super::faults::take;
+use super::kinds::Kind;
 use super::orders::replace;
 use super::plan::Step;
 use super::setup::Deployment;
@@ -39,6 +41,7 @@ pub(super) async fn check(world: &Arc<World>, lasting: &[Step]) -> Option<()> {
     heal(world, &healthy);
     let reported_by = world.shared.elapsed() + delay_max(&world.setup) + Duration::from_secs(2);
     if world.setup.is_quiet {
+        sleep(world.shared.millis(0..500)).await;
         world.state().has_load = false;
         sleep(reported_by - world.shared.elapsed()).await;
         world.state().has_load = true;
@@ -63,6 +66,8 @@ pub(super) async fn check(world: &Arc<World>, lasting: &[Step]) -> Option<()> {
         let replaced = replace_voter(world, &healthy);
         expect(world, &healthy, "a healthy quorum replaces a member", replaced).await?;
         world.count("replacements by a healthy quorum");
+        let told = tell_the_removed(world, &healthy);
+        expect(world, &healthy, "a removed member that reaches a member finds out", told).await?;
         expect(world, &healthy, "a healthy quorum splits a shard", split(world)).await?;
         expect(world, &healthy, COMMITS, write_all(world)).await
     };
@@ -151,6 +156,9 @@ fn freeze_others(world: &Arc<World>, healthy: &BTreeSet<NodeId>, lasting: &[Step
             world.keep_down(node, FOR_GOOD);
         }
     }
+    if world.shared.one_in(2) {
+        cut_at_random(world, &outside, lasting);
+    }
     // Members come first.
     let groups = world.groups();
     outside.sort_by_key(|&node| !groups.iter().any(|(_, membership)| membership.is_voter(node)));
@@ -161,6 +169,26 @@ fn freeze_others(world: &Arc<World>, healthy: &BTreeSet<NodeId>, lasting: &[Step
             world.task(take(Arc::clone(world), Step { node, at_leader: false, millis, ..*step }))
         })
         .collect()
+}
+
+/// Cuts about half of the links of these machines, so that a leader among them may keep a part of its followers.
+fn cut_at_random(world: &World, outside: &[NodeId], lasting: &[Step]) {
+    let fills = lasting.iter().any(|it| matches!(it.kind, Kind::SmallDisk | Kind::FullDisk));
+    let is_full = |node| fills || world.machines.get(node).faults().free_bytes.is_some();
+    // A single node does not know whether another one reaches a quorum without that witness.
+    let keeps_leader = |&node: &NodeId| world.setup.is_witness(node) && is_full(node);
+    if !world.setup.deployment.has_hosts() && outside.iter().any(keeps_leader) {
+        return;
+    }
+    for &node in outside {
+        let others =
+            world.machines.ids().into_iter().filter(|it| *it > node || !outside.contains(it));
+        for other in others.filter(|_| world.shared.one_in(2)) {
+            world.shared.log(format_args!("nodes {node} and {other} are cut for good"));
+            world.machines.network.cut(node, other);
+            world.machines.network.cut(other, node);
+        }
+    }
 }
 
 async fn stop_leaders(world: &World, outside: Vec<NodeId>) {
@@ -204,6 +232,31 @@ async fn abort_all(world: &World, healthy: &BTreeSet<NodeId>) {
         for key in 0..KEYS {
             are_idle &= is_idle(key).await.is_some();
         }
+    }
+}
+
+/// Returns when no removed member takes itself for one, although it works and is linked to a healthy member.
+async fn tell_the_removed(world: &World, healthy: &BTreeSet<NodeId>) {
+    let is_unaware = |member: &NodeHandle| {
+        let Identity { node, group, .. } = member.identity();
+        let (machine, possible) = (world.machines.get(node), world.memberships(group));
+        let own = member.membership().borrow().membership.clone();
+        // A single node has the addresses of its own members only.
+        let could_tell = |&other: &NodeId| {
+            (world.setup.deployment.has_hosts() || own.contains(other))
+                && world.are_linked(node, other)
+                && possible.iter().all(|it| it.is_voter(other))
+        };
+        !possible.is_empty()
+            && !possible.iter().any(|it| it.contains(node))
+            && own.contains(node)
+            && member.history_now().removal.is_none()
+            && !world.ledger().state().facts.merged.contains(&group)
+            && !(world.is_absent(node) || machine.hangs() || machine.faults().free_bytes == Some(0))
+            && healthy.iter().any(could_tell)
+    };
+    while world.processes().iter().any(|(_, process)| process.members().iter().any(is_unaware)) {
+        sleep(PAUSE).await;
     }
 }
 

@@ -58,6 +58,8 @@ pub(super) struct Setup {
     pub(super) deletes_removed: bool,
     pub(super) shares_engine: bool,
     pub(super) has_files: bool,
+    /// Whether hosts are told the free space of their disks. Single nodes always are.
+    pub(super) measures_disks: bool,
     pub(super) has_earlier_cluster: bool,
     pub(super) has_narrow_links: bool,
     /// Whether the state machines are slower than their clients.
@@ -80,6 +82,7 @@ impl Setup {
         let has_witnesses = deployment != Deployment::Shards && voters > 1 && prng.one_in(3);
         let (pre_vote, check_quorum) = (!prng.one_in(10), !prng.one_in(10));
         let (has_hosts, is_overloaded) = (deployment.has_hosts(), prng.one_in(8));
+        let has_files = prng.one_in(4);
         Self {
             deployment,
             is_mild: false,
@@ -97,7 +100,9 @@ impl Setup {
             spreads_leaders: has_hosts && prng.one_in(2),
             deletes_removed: prng.one_in(2),
             shares_engine: deployment == Deployment::Shards && !prng.one_in(3),
-            has_files: prng.one_in(4),
+            has_files,
+            // A host would measure the real disk of its files.
+            measures_disks: !(has_hosts && !has_files && prng.one_in(3)),
             has_earlier_cluster: prng.one_in(4),
             has_narrow_links: prng.one_in(6),
             is_overloaded,
@@ -117,6 +122,7 @@ impl Setup {
             has_leases: false,
             has_liveness: true,
             has_files: false,
+            measures_disks: true,
             has_narrow_links: false,
             is_overloaded: false,
             is_quiet: false,
@@ -171,7 +177,9 @@ impl Setup {
             (self.spreads_leaders, "leader balancing"),
             (self.deletes_removed, "deletion of removed members"),
             (self.has_files, "logs in files"),
+            (!self.measures_disks, "disks that are not measured"),
             (self.has_narrow_links, "narrow links"),
+            (self.is_quiet, "pauses of the clients"),
             (self.is_overloaded, "overload"),
         ];
         features.into_iter().filter_map(|(has, name)| has.then_some(name))

@@ -63,7 +63,7 @@ pub(super) struct Installation {
     pub(super) rejoins: BTreeSet<GroupId>,
     /// Whether no process has read its log since the damage.
     pub(super) is_suspect: bool,
-    /// Whether it was added to a shard without a move. It may then have an old member that has missed a merge.
+    /// Whether it was added again to a shard without a move. Its old member may then have missed a merge.
     pub(super) was_added: bool,
 }
 
@@ -206,11 +206,21 @@ impl World {
             || machine.is_down() && self.shared.elapsed() < self.machines.place(node).down_until
     }
 
+    /// Whether two machines hear each other.
+    pub(super) fn are_linked(&self, one: NodeId, other: NodeId) -> bool {
+        !self.machines.network.is_cut(one, other) && !self.machines.network.is_cut(other, one)
+    }
+
+    /// Whether an incarnation is one of those that the present disk of a machine gives to its members.
+    pub(super) fn is_of_disk(&self, node: NodeId, incarnation: Incarnation) -> bool {
+        let disk = self.machines.disk(node).incarnation.get();
+        (disk..disk + DISK_DISTANCE).contains(&incarnation.get())
+    }
+
     /// Whether no fault has taken the data of the member that a membership names. What the library has deleted counts.
     pub(super) fn has_data(&self, group: GroupId, membership: &Membership, node: NodeId) -> bool {
-        let disk = self.machines.disk(node).incarnation.get();
         let is_there = |pinned: Incarnation| {
-            (disk..disk + DISK_DISTANCE).contains(&pinned.get())
+            self.is_of_disk(node, pinned)
                 && !self.ledger().state().facts.is_damaged((group, node, pinned))
         };
         self.is_ours(node) && membership.incarnation(node).is_none_or(is_there)

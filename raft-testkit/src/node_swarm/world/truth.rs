@@ -45,6 +45,7 @@ pub(super) async fn watch(world: &World) {
                 check_shards(world, node, &shards.list(), &mut descriptions);
             }
             check_deletions(world, node, &process);
+            check_incarnations(world, node, &process);
             if let Some(work) = world.machines.get(node).skipped_work() {
                 world.shared.violate(
                     "a skipped review would have done nothing",
@@ -163,13 +164,13 @@ fn troubles_of(world: &World, member: &NodeHandle) -> Vec<Trouble> {
         it.is_quorum(|voter| heard.contains(&voter) && world.has_data(group, it, voter))
     };
     let free_bytes = world.machines.get(node).faults().free_bytes;
+    let free_bytes = free_bytes.filter(|_| world.setup.measures_disks);
     let leads = member.leadership().role == RoleKind::Leader;
     let is_missing = |it| !heard.contains(&it) || !world.has_data(group, &own, it);
     // A leader learns of a lost disk only from its successor.
     let is_successor =
         |it| world.process(it).and_then(|it| it.member(group)).is_some() && !world.is_absent(it);
-    let is_linked =
-        |it| !world.machines.network.is_cut(it, node) && !world.machines.network.is_cut(node, it);
+    let is_linked = |it| world.are_linked(it, node);
     let wiped = BTreeSet::from_iter(
         own.full_voters()
             .filter(|&it| is_successor(it) && is_linked(it) && !world.has_data(group, &own, it)),
@@ -202,11 +203,18 @@ async fn problems_of(process: &Process, member: &NodeHandle) -> Option<Vec<Probl
     let Some(host) = process.host() else {
         return timeout(Duration::from_secs(2), member.own_problems()).await.ok();
     };
-    let HostReport { groups, is_low_on_space, .. } = host.report().await;
+    let whole = host.report().await;
+    let (leaderless, HostReport { groups, is_low_on_space, .. }) = (whole.leaderless(), whole);
     let mut report = groups.into_iter().find(|it| it.group == member.identity().group)?.member?;
     report
         .problems
         .extend(is_low_on_space.then(|| Problem::new(ProblemKind::LowOnSpace, "of the host")));
+    // Alerts read the figures, so a problem counts only if they show it too.
+    let is_hidden = |kind| {
+        kind == ProblemKind::NoLeader && leaderless == 0 && !report.is_removed
+            || kind == ProblemKind::OneFullCopy && report.full_copies.is_none_or(|it| it > 1)
+    };
+    report.problems.retain(|it| !is_hidden(it.kind));
     report.is_current.then_some(report.problems)
 }
 
@@ -224,15 +232,29 @@ fn heard_by(world: &World, node: NodeId) -> BTreeSet<NodeId> {
 /// The library deletes no member that votes.
 fn check_deletions(world: &World, node: NodeId, process: &Process) {
     let Some(host) = process.host() else { return };
-    for (group, membership) in world.groups().into_iter().filter(|it| host.is_destroyed(it.0)) {
-        let has_run = |pinned| world.ledger().state().facts.has_run((group, node, pinned));
+    for (group, membership) in world.groups() {
+        // A successor may have joined already.
+        let is_gone = |pinned| {
+            host.identity_of(group).incarnation > pinned
+                && world.ledger().state().facts.has_run((group, node, pinned))
+        };
         if membership.is_voter(node)
-            && membership.incarnation(node).is_some_and(has_run)
+            && membership.incarnation(node).is_some_and(is_gone)
             && world.has_data(group, &membership, node)
         {
             let observed = format!("host {node} has deleted its member of group {group}");
             world.shared.violate("the library deletes no voter", &observed);
         }
+    }
+}
+
+/// With the incarnation of its predecessor, an empty member would have the vote of that one.
+fn check_incarnations(world: &World, node: NodeId, process: &Process) {
+    let mut identities = process.members().into_iter().map(|it| it.identity());
+    if let Some(identity) = identities.find(|it| !world.is_of_disk(node, it.incarnation)) {
+        world
+            .shared
+            .violate("no member has the incarnation of another disk", &format!("{identity:?}"));
     }
 }
 

@@ -1,0 +1,97 @@
+//! The plans of the world, for the other runners and for simulations outside of the kit.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::NodeId;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use super::faults::of_machine;
+use super::kinds::Kind;
+use super::plan::{Step, WorldPlan};
+use super::setup::{Deployment, Setup};
+use crate::node_swarm::machines::Machines;
+use crate::node_swarm::plan::{Fault, PlannedFault};
+
+/// What the world adds to the run of another runner: faults of machines and links, which end no process.
+pub(in crate::node_swarm) fn added_faults(seed: u64, nodes: u64) -> Vec<PlannedFault> {
+    let mut plan = WorldPlan::of_nodes(seed, nodes.min(5));
+    let is_added = |step: &Step| match of_machine(step, nodes, nodes) {
+        Some(fault) => !matches!(fault, Fault::FailNext { .. } | Fault::FullDisk { .. }),
+        None => step.kind == Kind::Deafen,
+    };
+    plan.steps.retain(is_added);
+    plan.faults()
+}
+
+/// Causes the [`added_faults`] at a site from now on. Returns when all have ended, and its clocks and its network are repaired.
+pub(in crate::node_swarm) async fn cause_added_faults<Site: Send + Sync + 'static>(
+    site: Arc<Site>,
+    machines: fn(&Site) -> &Machines,
+    seed: u64,
+) {
+    let (begun, count) = (Instant::now(), machines(&site).ids().len() as u64);
+    let cause = |PlannedFault { at_millis, node, fault }| {
+        let site = Arc::clone(&site);
+        async move {
+            sleep_until(begun + Duration::from_millis(at_millis)).await;
+            machines(&site).cause(node, fault).await;
+        }
+    };
+    added_faults(seed, count).into_iter().map(cause).collect::<JoinSet<()>>().join_all().await;
+    machines(&site).repair();
+}
+
+impl WorldPlan {
+    /// The plan of a seed for so many full voters and no other machine. Its [`faults`](Self::faults) fit a
+    /// [`NodePlan`](crate::node_swarm::NodePlan), or a simulation of your own.
+    ///
+    /// # Panics
+    /// Unless there are 1 to 5 nodes.
+    #[must_use]
+    pub fn of_nodes(seed: u64, nodes: u64) -> Self {
+        assert!((1..=5).contains(&nodes), "a plan has 1 to 5 voters, not {nodes}");
+        let setup = |drawn| Setup { voters: nodes, witnesses: 0, spares: 0, ..drawn };
+        Self::draw(seed, |prng| setup(Setup::draw(Deployment::Nodes, prng)))
+    }
+
+    /// The steps that a [`Fault`] can express, by their time. Clocks and the network stay as a step leaves them. Skip the
+    /// loss of a disk while an earlier one is not replaced.
+    #[must_use]
+    pub fn faults(&self) -> Vec<PlannedFault> {
+        let timed = self.steps.iter().filter(|it| it.at_millis < self.millis);
+        timed.flat_map(|step| self.faults_of(step)).collect()
+    }
+
+    /// What breaks one node after all other faults, for so many milliseconds. A quorum without it must go on meanwhile.
+    #[must_use]
+    pub fn lasting_faults(&self, node: NodeId, millis: u64) -> Vec<PlannedFault> {
+        let lasting = self.steps.iter().filter(|it| it.at_millis >= self.millis);
+        lasting.flat_map(|&step| self.faults_of(&Step { node, millis, ..step })).collect()
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others need the world's machines")]
+    fn faults_of(&self, step: &Step) -> Vec<PlannedFault> {
+        let (Step { at_millis, node, millis, .. }, machines) = (*step, self.setup.machines());
+        let fault = match step.kind {
+            Kind::Crash => Some(Fault::Crash { down_millis: millis }),
+            Kind::ShutDown => Some(Fault::ShutDown { down_millis: millis }),
+            Kind::LostDisk if self.setup.voters > 2 => {
+                Some(Fault::LoseDisks { down_millis: millis })
+            }
+            Kind::DamagedSnapshots => Some(Fault::DamageSnapshots),
+            Kind::Transfer => Some(Fault::Transfer),
+            Kind::Remove => Some(Fault::Remove { millis }),
+            Kind::Demote => Some(Fault::Demote { with: None, millis }),
+            Kind::Deafen => {
+                let fault = Fault::Cut { to: vec![node], both_directions: false, millis };
+                let others = (1..=machines).map(NodeId).filter(|&it| it != node);
+                let cut = |node| PlannedFault { at_millis, node, fault: fault.clone() };
+                return others.map(cut).collect();
+            }
+            _ => of_machine(step, self.setup.voters, machines),
+        };
+        Vec::from_iter(fault.map(|fault| PlannedFault { at_millis, node, fault }))
+    }
+}
