@@ -22,7 +22,7 @@ jobs:
         command:
           - make advisories
           - make acceptance
-          - make crashloop
+          - make crashloop server-swarm
           - make fuzz MINUTES=30
           - make swarm SEEDS=20000
           - make packages book

@@ -37,7 +37,7 @@ const MARK: &str = "mark";
 #[test]
 fn store_is_within_twice_what_it_must_keep_after_a_quiet_period() {
     let number = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().unwrap());
-    let count = number("KV_SEEDS").unwrap_or(20);
+    let count = number("KV_SEEDS").unwrap_or(10);
     let seeds = number("KV_SEED").map_or(0..count, |it| it..it + 1);
     let failed = lowest_failure(&seeds, |seed| std::panic::catch_unwind(|| run(seed)).is_ok());
     assert_eq!(failed, None, "repeat it with KV_SEED");
@@ -46,7 +46,8 @@ fn store_is_within_twice_what_it_must_keep_after_a_quiet_period() {
 fn run(seed: u64) {
     let (mut rng, mut store) = (Rng::with_seed(seed), TestStore::new());
     store.run_etcd(Op::Begin(Empty {}));
-    if (seed / 10) % 2 == 1 {
+    // Ten seeds have each kind of work with and without faults, and with and without values apart.
+    if (seed + seed / 10) % 2 == 1 {
         store.reader().permit_values_apart();
     }
     let retained = rng.u64(1..30);

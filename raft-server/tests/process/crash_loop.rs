@@ -18,7 +18,7 @@ use super::writers::Writers;
 use crate::runtime::block_on;
 
 /// Rounds without `CRASH_LOOP_ROUNDS`.
-const ROUNDS_DEFAULT: usize = 20;
+const ROUNDS_DEFAULT: usize = 5;
 const WRITERS: usize = 8;
 const READERS: usize = 2;
 

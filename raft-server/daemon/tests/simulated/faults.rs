@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::{NodeId, Prng};
-use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use raft_testkit::node_swarm::{
+    Conditions, Fault as Planned, LossyUdp, PlannedFault, Shared, WorldPlan,
+};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::cluster::Cluster;
 use super::nodes::{NODES, Nodes, client_ip, node_ip};
@@ -21,6 +24,11 @@ const PAUSE_MILLIS: u64 = 1_500;
 const LAST_MILLIS: u64 = 4_000;
 /// Clients whose connections are cut.
 const CLIENTS: u64 = 3;
+/// Longer than any run.
+const FOR_GOOD_MILLIS: u64 = 3_600_000;
+/// In this time two healthy nodes commit writes in each of so many seconds.
+const PROGRESS_TIME_MAX: Duration = Duration::from_secs(60);
+const STEADY_SECONDS: usize = 3;
 
 /// One fault. It begins at a time after the first one could begin, and ends after a while.
 #[derive(Clone, Debug)]
@@ -40,6 +48,10 @@ enum FaultKind {
     Pause(Vec<NodeId>),
     /// The network treats datagrams in another way, until that changes again.
     Conditions(Conditions),
+    /// A step of a plan of the world.
+    OfWorld(PlannedFault),
+    /// After all other faults have ended, these break a node until the others have committed writes.
+    Lasting(NodeId, Vec<PlannedFault>),
 }
 
 impl Fault {
@@ -62,6 +74,25 @@ impl Fault {
             plan.push(Self { begins, kind, lasts: Duration::from_millis(prng.below(LAST_MILLIS)) });
         }
         plan
+    }
+
+    /// Those that the world has for a seed.
+    pub(super) fn of_world(seed: u64) -> Vec<Self> {
+        let (plan, broken) = (WorldPlan::of_nodes(seed, NODES), NodeId(1 + seed % NODES));
+        let at = |millis, kind| Self {
+            begins: Duration::from_millis(millis),
+            kind,
+            lasts: Duration::ZERO,
+        };
+        let timed = plan.faults().into_iter().map(|it| at(it.at_millis, FaultKind::OfWorld(it)));
+        let mut lasting = plan.lasting_faults(broken, FOR_GOOD_MILLIS);
+        lasting.retain(|it| {
+            !matches!(it.fault, Planned::FullDisk { .. } | Planned::CorruptTransfers { .. })
+        });
+        let fault = Planned::Crash { down_millis: FOR_GOOD_MILLIS };
+        let crash = PlannedFault { at_millis: 0, node: broken, fault };
+        let lasting = if lasting.is_empty() { vec![crash] } else { lasting };
+        timed.chain([at(0, FaultKind::Lasting(broken, lasting))]).collect()
     }
 }
 
@@ -101,6 +132,9 @@ impl Faults {
         let mut faults = JoinSet::new();
         for fault in plan {
             pass((started + fault.begins).saturating_sub(self.shared.elapsed())).await;
+            if matches!(fault.kind, FaultKind::Lasting(..)) {
+                join(&self.shared, &mut faults).await;
+            }
             self.shared.log(format_args!("{:?} for {:?}", fault.kind, fault.lasts));
             faults.spawn(self.clone().cause_one(fault));
         }
@@ -109,28 +143,82 @@ impl Faults {
 
     async fn cause_one(self, Fault { kind, lasts, .. }: Fault) {
         match kind {
-            FaultKind::Crash(node) => {
-                let crashed = self.nodes.crash(node);
-                self.shared.count(|count| count.crashes += u64::from(crashed));
-                pass(lasts).await;
-                self.nodes.start(node).await;
-            }
-            FaultKind::Cut(links) => {
-                self.shared.count(|count| count.cuts += links.len() as u64);
-                for &(from, to) in &links {
-                    self.network.cut(from, to);
-                }
-                pass(lasts).await;
-                for &(from, to) in &links {
-                    self.network.heal(from, to);
-                }
-            }
+            FaultKind::Crash(node) => self.crash(node, lasts).await,
+            FaultKind::Cut(links) => self.cut(&links, lasts).await,
             FaultKind::Pause(nodes) => {
                 self.shared.count(|count| count.pauses += nodes.len() as u64);
                 join_all(nodes.into_iter().map(|node| self.nodes.pause(node, lasts))).await;
             }
             FaultKind::Conditions(conditions) => self.network.set_conditions(conditions),
+            FaultKind::OfWorld(planned) => self.cause_planned(planned).await,
+            FaultKind::Lasting(node, faults) => self.require_progress(node, faults).await,
         }
+    }
+
+    /// These nodes keep their disks and their memberships, and datagrams have no snapshots to alter or to hold back.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "these runs cannot have the others")]
+    async fn cause_planned(&self, PlannedFault { node, fault, .. }: PlannedFault) {
+        let time = Duration::from_millis;
+        match self.nodes.machine(node).cause(fault).await {
+            Some(Planned::Crash { down_millis } | Planned::ShutDown { down_millis }) => {
+                self.crash(node, time(down_millis)).await;
+            }
+            Some(Planned::Cut { to, both_directions, millis }) => {
+                let there = to.iter().map(|&other| (node_ip(node), node_ip(other)));
+                let back = there.clone().map(|(from, to)| (to, from)).filter(|_| both_directions);
+                self.cut(&Vec::from_iter(there.chain(back)), time(millis)).await;
+            }
+            Some(Planned::Pause { millis }) => self.nodes.pause(node, time(millis)).await,
+            Some(Planned::Network { conditions }) => self.network.set_conditions(conditions),
+            Some(Planned::Transfer) => _ = self.nodes.transfer(node).await,
+            _ => {}
+        }
+    }
+
+    /// Breaks a node while the load goes on, and repairs it once the others have committed writes.
+    async fn require_progress(&self, broken: NodeId, faults: Vec<PlannedFault>) {
+        self.network.set_conditions(Conditions::GOOD);
+        self.nodes.ids().into_iter().for_each(|node| self.nodes.machine(node).heal());
+        let healthy = NodeId(broken.get() % NODES + 1);
+        let revision = || self.nodes.reader(healthy).map(|it| it.revision());
+        let progress = async {
+            for _ in 0..STEADY_SECONDS {
+                pass(Duration::from_secs(1)).await;
+                let before = revision();
+                while revision() <= before {
+                    pass(Duration::from_millis(100)).await;
+                }
+            }
+        };
+        let lasting = async {
+            join_all(faults.into_iter().map(|it| self.cause_planned(it))).await;
+            std::future::pending().await
+        };
+        let watched = async {
+            tokio::select! { biased; () = lasting => {}, () = progress => {} }
+        };
+        if timeout(PROGRESS_TIME_MAX, watched).await.is_err() {
+            self.shared.violate("a healthy quorum commits writes", &self.nodes.revisions());
+        }
+        // Only the end of its process ends a call that hangs.
+        self.nodes.crash(broken);
+        self.nodes.machine(broken).heal();
+        self.nodes.reconnect(broken);
+        self.nodes.start(broken).await;
+    }
+
+    async fn crash(&self, node: NodeId, time: Duration) {
+        let crashed = self.nodes.crash(node);
+        self.shared.count(|count| count.crashes += u64::from(crashed));
+        pass(time).await;
+        self.nodes.start(node).await;
+    }
+
+    async fn cut(&self, links: &[(IpAddr, IpAddr)], time: Duration) {
+        self.shared.count(|count| count.cuts += links.len() as u64);
+        links.iter().for_each(|&(from, to)| self.network.cut(from, to));
+        pass(time).await;
+        links.iter().for_each(|&(from, to)| self.network.heal(from, to));
     }
 }
 

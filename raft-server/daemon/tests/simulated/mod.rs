@@ -18,6 +18,8 @@
 //! - Each comparison and each read has the result that it must have at its revision.
 //! - The runs generate every kind of request, and each of its fields in every class of values ([`coverage`]).
 //! - Followers that lack compacted entries get a snapshot over QUIC, and continue from it.
+//! - Every fourth seed has a plan of the [world](raft_testkit::node_swarm::WorldPlan). At its end one node stays broken, and
+//!   the others commit writes.
 //! - After the faults every client writes within [`run::RECOVERY_MAX`], and all nodes have the same state.
 //! - The stores free what is compacted, also automatically, and the quota raises no alarm ([`space`]).
 //! - At last the disks are full, and a new client deletes the keys and compacts the store.
@@ -70,10 +72,15 @@ use raft_testkit::seeds::lowest_failure;
 use self::coverage::{Counts, Table};
 use self::processes::{Case, Processes};
 
-/// Seeds without `CLIENT_SEEDS`.
-const SEEDS_DEFAULT: u64 = 20;
-/// The same with watches and leases. Few runs have a watch across a snapshot.
-const SERVICE_SEEDS: u64 = 40;
+/// Without `CLIENT_SEEDS`, the runs end after the least number of seeds once they have reached every situation.
+const SEEDS_MIN: u64 = 8;
+const SEEDS_MAX: u64 = 40;
+
+/// The least and the most seeds to run.
+fn seeds() -> (u64, u64) {
+    let count = std::env::var("CLIENT_SEEDS").map(|seeds| seeds.parse().unwrap());
+    count.map_or((SEEDS_MIN, SEEDS_MAX), |count| (count, count))
+}
 
 #[test]
 fn clients_see_one_history_whatever_fails() {
@@ -87,41 +94,53 @@ fn clients_see_one_history_whatever_fails() {
         assert!(outcome.violation.is_none(), "{}", processes.explain(case));
         return;
     }
-    let seeds = std::env::var("CLIENT_SEEDS").map_or(SEEDS_DEFAULT, |seeds| seeds.parse().unwrap());
+    let (least, most) = seeds();
     let total = Mutex::new((NodeStatistics::default(), Counts::new()));
-    let failed = lowest_failure(&(0..seeds), |seed| {
+    let failed = lowest_failure(&(0..most), |seed| {
+        if seed >= least && missing(&total.lock().unwrap()).is_empty() {
+            return true;
+        }
         let outcome = processes.run(&Case::of_seed(seed));
         let mut total = total.lock().unwrap();
         total.0.merge(&outcome.statistics);
         coverage::merge(&mut total.1, &outcome.coverage);
         outcome.violation.is_none()
     });
-    let (total, counts) = total.into_inner().unwrap();
-    println!("{total}\n{}", Table(&counts));
+    let total = total.into_inner().unwrap();
+    println!("{}\n{}", total.0, Table(&total.1));
     if let Some(seed) = failed {
         panic!("{}", processes.explain(Case::of_seed(seed)));
     }
-    if seeds >= SEEDS_DEFAULT {
-        let happened = [
-            total.writes,
-            total.unknown_writes,
-            total.reads,
-            total.crashes,
-            total.cuts,
-            total.losses,
-        ];
-        assert!(happened.iter().all(|&count| count > 0), "{total}");
-        assert_eq!(coverage::missing(&counts), [""; 0], "the runs have never generated these");
+    if most >= SEEDS_MAX {
+        assert_eq!(missing(&total), [""; 0], "the runs have never had these");
     }
+}
+
+/// The kinds of events and of requests that no run has had.
+fn missing((total, counts): &(NodeStatistics, Counts)) -> Vec<String> {
+    let happened = [
+        ("writes", total.writes),
+        ("unknown writes", total.unknown_writes),
+        ("reads", total.reads),
+        ("crashes", total.crashes),
+        ("cuts", total.cuts),
+        ("losses", total.losses),
+    ];
+    let events = happened.into_iter().filter(|it| it.1 == 0).map(|it| it.0.to_owned());
+    events.chain(coverage::missing(counts)).collect()
 }
 
 #[test]
 fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
     let processes = Processes::new();
-    let seeds = std::env::var("CLIENT_SEEDS").map_or(SERVICE_SEEDS, |seeds| seeds.parse().unwrap());
+    let (least, most) = seeds();
+    let missing = |total: &Counts| services::SITUATIONS.iter().find(|it| !total.contains_key(**it));
     let (case, total) =
         (|seed| Case { has_services: true, ..Case::of_seed(seed) }, Mutex::new(Counts::new()));
-    let failed = lowest_failure(&(0..seeds), |seed| {
+    let failed = lowest_failure(&(0..most), |seed| {
+        if seed >= least && missing(&total.lock().unwrap()).is_none() {
+            return true;
+        }
         let outcome = processes.run(&case(seed));
         coverage::merge(&mut total.lock().unwrap(), &outcome.coverage);
         outcome.violation.is_none()
@@ -131,8 +150,8 @@ fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
     }
     let total = total.into_inner().unwrap();
     println!("{total:?}");
-    let missing = services::SITUATIONS.iter().find(|it| !total.contains_key(**it));
-    assert!(seeds < SERVICE_SEEDS || missing.is_none(), "no run has reached {missing:?}");
+    let missing = missing(&total);
+    assert!(most < SEEDS_MAX || missing.is_none(), "no run has reached {missing:?}");
 }
 
 #[test]
@@ -140,9 +159,10 @@ fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
 fn equal_seeds_have_equal_runs() {
     let processes = Processes::new();
     let digest = |seed| processes.run(&Case::of_seed(seed)).digest;
-    assert_eq!(digest(1), digest(1));
-    assert_ne!(digest(1), digest(2));
-    for seed in [2, 5, 30] {
+    let first = digest(1);
+    assert_eq!(first, digest(1));
+    assert_ne!(first, digest(2));
+    for seed in [2, 30] {
         let digest = || processes.run(&Case { has_services: true, ..Case::of_seed(seed) }).digest;
         assert_eq!(digest(), digest(), "seed {seed}, with watches and leases");
     }

@@ -195,6 +195,10 @@ impl Nodes {
         self.places.keys().copied().collect()
     }
 
+    pub(super) fn machine(&self, node: NodeId) -> &Machine {
+        &self.places[&node].machine
+    }
+
     /// Starts the process of a node, unless one runs.
     pub(super) async fn start(&self, node: NodeId) {
         let place = &self.places[&node];

@@ -62,7 +62,8 @@ pub(super) fn run(case: &Case) -> Outcome {
         let shared = Arc::new(Shared::new(case.seed));
         // Not the random numbers that are drawn during the run: the faults do not depend on what happens.
         let mut prng = Prng::new(case.seed);
-        let mut plan = Fault::plan(&mut prng);
+        let own = Fault::plan(&mut prng);
+        let mut plan = if case.seed % 4 == 3 { Fault::of_world(case.seed) } else { own };
         let faults = plan.len();
         case.select(&mut plan);
         let mut coverage = Counts::new();
