@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the trials that are too long for CI, one after another, and ends with a table. Together they have 60 minutes,
+# Runs the trials that are too long for CI, one after another, and ends with a table. Together they have 120 minutes,
 # except etcd's own suites, which have only their own limit. The log of each is in the directory `acceptance` of the
 # target directory. acceptance_trial.sh installs what a trial needs.
 #
@@ -12,6 +12,7 @@
 #   RERUN          if 1, the results of these trials are forgotten first
 #   SERVER         the program of the trials; by default it is built
 #   RELEASE_0_1_0  the program of that release, for the runbooks; by default it is built
+#   RELEASE_0_1_3  the same for the nodes that chaos upgrades and rolls back
 #   CI             if `true`, a skipped trial fails the run
 set -euo pipefail
 
@@ -32,14 +33,14 @@ all_trials=(
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
     [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=15 [etcd-deployments]=9 [etcd-live-move]=6
-    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=14 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
+    [etcd-clients]=12 [etcd-go]=15 [chaos]=18 [swarm]=14 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
     [etcd-robustness]=12 [etcd-suites]=45 [witnesses]=8 [narrow-link]=5
 )
 # The time of this trial does not count towards the total.
 trial_apart=etcd-suites
 # After SIGTERM a trial has this long to end its processes and to remove its files.
 stop_seconds_max=15
-total_seconds_max=$((60 * 60 - 2 * stop_seconds_max))
+total_seconds_max=$((120 * 60 - 2 * stop_seconds_max))
 # Exit codes of acceptance_trial.sh and of timeout.
 code_skipped=77
 code_time_limit=124

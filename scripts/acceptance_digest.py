@@ -54,7 +54,7 @@ TRIALS = {
     "etcd-go": with_etcd("", "PARTS TESTS"),
     "etcd-robustness": with_etcd("", "TESTS"),
     "etcd-suites": with_etcd("scripts/etcd/suites*", "TESTS JOBS"),
-    "chaos": Inputs("raft-server bench", MANIFESTS, "SERVER"),
+    "chaos": Inputs("raft-server bench", f"scripts/chaos.sh scripts/etcd/go {MANIFESTS}", "SERVER RELEASE_0_1_3 GO*"),
     "witnesses": Inputs("raft-server bench", MANIFESTS, "SERVER BENCH_ARGS"),
     "narrow-link": Inputs("raft-server", "scripts/narrow_link.sh", "SERVER"),
     "swarm": Inputs("raft-testkit", MANIFESTS, "SEEDS"),
@@ -78,7 +78,7 @@ PRIVATE_PATHS = (
     "scripts/operations/incidents.py", "scripts/operations/runbooks.py", "scripts/operations/alerts.py",
 )
 # The content of these programs counts, not their path.
-PROGRAM_VARIABLES = ("SERVER", "RELEASE_0_1_0")
+PROGRAM_VARIABLES = ("SERVER", "RELEASE_0_1_0", "RELEASE_0_1_3")
 NOT_COMPILED = ("tests", "examples", "benches", "README.md")
 
 

@@ -23,7 +23,7 @@ tools="$target_dir/tools"
 export CARGO_TARGET_DIR="$target_dir" PATH="$tools/debian/usr/bin:$PATH:/usr/sbin"
 kubernetes_version=1.34
 chaos_minutes=3
-commit_0_1_0=8f323cd
+declare -A commits=([0.1.0]=8f323cd [0.1.3]=ffef118)
 
 main() {
     local variables=()
@@ -75,7 +75,9 @@ main() {
             ;;
         chaos)
             need cc gcc
-            variables=(MINUTES="$chaos_minutes")
+            need_go
+            need_release 0.1.3 RELEASE_0_1_3
+            variables=(MINUTES="$chaos_minutes" EARLIER="$RELEASE_0_1_3")
             ;;
         narrow-link)
             need_namespaces
@@ -85,7 +87,7 @@ main() {
             need_machines
             need jq jq vmstat procps
             need_server etcdctl etcd-client
-            need_release_0_1_0
+            need_release 0.1.0 RELEASE_0_1_0
             variables=(RELEASE_0_1_0="$RELEASE_0_1_0")
             ;;
         alerts)
@@ -197,27 +199,29 @@ need_patroni() {
     fi
 }
 
-need_release_0_1_0() {
-    [ -z "${RELEASE_0_1_0:-}" ] || return 0
-    RELEASE_0_1_0="$tools/raft-server-0.1.0"
-    [ ! -x "$RELEASE_0_1_0" ] || return 0
-    git cat-file -e "$commit_0_1_0" || skip "needs RELEASE_0_1_0, or commit $commit_0_1_0 (git fetch --unshallow)"
-    build_release_0_1_0
+# Takes a version, and the variable with the path of its program. Sets that variable unless it is set.
+need_release() {
+    local version="$1" program="$tools/raft-server-$1" commit="${commits[$1]}"
+    [ -z "${!2:-}" ] || return 0
+    printf -v "$2" %s "$program"
+    [ ! -x "$program" ] || return 0
+    git cat-file -e "$commit" || skip "needs $2, or commit $commit (git fetch --unshallow)"
+    build_release "$version" "$program"
 }
 
-# The runbooks put little load on the program, so the profile that compiles soonest is enough. In a subshell, because
+# The trials put little load on the program, so the profile that compiles soonest is enough. In a subshell, because
 # the workspace would be compiled again with the variables of RocksDB.
-build_release_0_1_0() (
-    local directory="$tools/release-0.1.0"
+build_release() (
+    local directory="$tools/release-$1"
     rm -rf "$directory/source"
     mkdir -p "$directory/source"
-    git archive "$commit_0_1_0" | tar --extract --directory "$directory/source"
+    git archive "${commits[$1]}" | tar --extract --directory "$directory/source"
     # The program runs on other machines.
     [ ! -e "$target_dir/release/build/rocksdb-objects" ] || link_compiled_rocksdb "$target_dir" release
     cd "$directory/source"
     CARGO_TARGET_DIR="$directory/target" CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 \
         "${CARGO:-cargo}" build --locked --package raft-server --bin raft-server
-    mv "$directory/target/debug/raft-server" "$RELEASE_0_1_0"
+    mv "$directory/target/debug/raft-server" "$2"
     rm -rf "$directory"
 )
 

@@ -92,6 +92,8 @@ if [ "$case" != entry ]; then
         "$server" compact-log --timeout 5 >/dev/null 2>&1 || true
     fi
 fi
+# A window outlasts its fast transfer by 150 ms. The manual states that limit, and this measures what holds after it.
+sleep 0.5
 narrow_links
 term=$(metric "$node" raft_term) began=$(date +%s%3N) outcome=succeeded
 if [ "$case" = entry ]; then

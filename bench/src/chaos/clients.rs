@@ -12,9 +12,11 @@ use raft_server::kv::state_machine::{
     Compare, Expected, KeyRange, KeyValue, Put, RangeRequest, Relation, Revision, Txn, TxnOp,
     TxnOpResult, TxnResult,
 };
+use raft_server::service::TypedClient;
 use tokio::sync::Mutex;
 
-use crate::record::{Outcome, Recorder, Request};
+use crate::record::{CallNumber, Outcome, Recorder, Request};
+use crate::registers::Registers;
 
 /// Few, so that each of them is written often and by all clients.
 const KEYS: usize = 12;
@@ -25,6 +27,8 @@ const PAUSE_MICROS_MAX: u64 = 30_000;
 #[derive(Clone, Debug)]
 pub(crate) struct RecordedClient {
     pub(crate) client: Client,
+    /// Whether the nodes run [`Registers`], and not the key-value server.
+    pub(crate) is_typed: bool,
     pub(crate) recorder: Arc<Recorder>,
 }
 
@@ -76,6 +80,7 @@ impl RecordedClient {
         let number = self.recorder.begin(key.clone(), request);
         let put = Put { key: key.clone(), value: number.value(), prev_kv: true };
         let called = match request {
+            _ if self.is_typed => self.call_typed(key, request, number).await,
             Request::Put => self.client.put(put).await.map(|Revisioned { revision, value }| {
                 Outcome::Written { at: revision, before: value.map(Into::into) }
             }),
@@ -98,6 +103,22 @@ impl RecordedClient {
         };
         self.recorder.end(number, outcome);
         Ok(outcome)
+    }
+
+    pub(crate) fn typed(&self) -> TypedClient<Registers> {
+        TypedClient::new(self.client.clone())
+    }
+
+    async fn call_typed(
+        &self,
+        key: Bytes,
+        request: Request,
+        number: CallNumber,
+    ) -> Result<Outcome, Error> {
+        if request == Request::Get {
+            return Ok(self.typed().read(&Some(key.to_vec())).await?.read(&key));
+        }
+        self.typed().propose(&(key.into(), request, number)).await
     }
 }
 

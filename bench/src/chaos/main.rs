@@ -10,12 +10,14 @@ mod clients;
 mod damage;
 mod etcd;
 mod faults;
+mod history;
 mod links;
 mod nodes;
 mod operators;
 mod record;
 mod recordings;
 mod recovery;
+mod registers;
 mod report;
 mod run;
 mod schedule;
@@ -29,7 +31,8 @@ use std::time::Duration;
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
-use run::{Finished, Parameters};
+use record::Call;
+use run::{Data, Finished, Parameters};
 use verify::{StoredVersions, Violation};
 
 /// Runs a cluster under faults and verifies what its clients saw.
@@ -50,14 +53,24 @@ struct Args {
     /// Program of release 0.1.3 or a later one. Half of the nodes begin with it, and all are upgraded and rolled back
     #[arg(long)]
     earlier: Option<PathBuf>,
+    /// The nodes run a typed service, in place of the key-value server
+    #[arg(long, conflicts_with_all = ["server", "earlier"])]
+    typed: bool,
+    /// File to which the calls of the clients are written, for another checker
+    #[arg(long)]
+    history: Option<PathBuf>,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
+    if std::env::args_os().nth(1).is_some_and(|it| it == "serve") {
+        return Ok(registers::main());
+    }
     let args = Args::parse();
+    let server = if args.typed { Some(std::env::current_exe()?) } else { args.server };
     let seed = args.seed.unwrap_or_else(|| fastrand::u64(..));
     println!("chaos: --seed {seed} --minutes {} --clients {}", args.minutes, args.clients);
     let time = Duration::try_from_secs_f64(args.minutes * 60.0)?;
-    let parameters = Parameters { seed, time, clients: args.clients };
+    let parameters = Parameters { seed, time, clients: args.clients, is_typed: args.typed };
     if let Some(earlier) = &args.earlier {
         anyhow::ensure!(earlier.is_file(), "--earlier {} is no file", earlier.display());
     }
@@ -66,7 +79,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Runtime::new()?;
     let ended = runtime.block_on(async {
         tokio::select! {
-            finished = run::run(parameters, args.server, args.earlier, temporary.path()) => finished.map(Some),
+            finished = run::run(parameters, server, args.earlier, temporary.path()) => finished.map(Some),
             interrupted = interruption() => interrupted.map(|()| None),
         }
     });
@@ -84,6 +97,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
     };
 
+    args.history.iter().try_for_each(|path| history::write(&finished.calls, path))?;
     let mut violations = violations(&finished, time);
     match recordings::replay(&finished.recordings) {
         Ok(summary) => println!("{summary}"),
@@ -111,13 +125,23 @@ async fn interruption() -> anyhow::Result<()> {
 fn violations(finished: &Finished, time: Duration) -> Vec<Violation> {
     let failure = finished.failure.iter().map(|error| Violation::new(format!("{error:#}")));
     let mut violations: Vec<Violation> = failure.collect();
-    let mut compared = Vec::new();
-    for directory in &finished.data {
+    match &finished.data {
+        Some(Data::Directories(all)) => violations.extend(of_directories(&finished.calls, all)),
+        Some(Data::Versions(it)) => violations.extend(verify::violations(&finished.calls, it)),
+        None => {}
+    }
+    violations.extend(finished.etcd.iter().flat_map(|etcd| etcd.violations(&finished.calls, time)));
+    violations
+}
+
+fn of_directories(calls: &[Call], directories: &[PathBuf]) -> Vec<Violation> {
+    let (mut violations, mut compared) = (Vec::new(), Vec::new());
+    for directory in directories {
         match StoredVersions::read(directory) {
             // Members with equal data have the same violations.
             Ok((_, hash)) if compared.contains(&hash) => {}
             Ok((stored, hash)) => {
-                violations.extend(verify::violations(&finished.calls, &stored));
+                violations.extend(verify::violations(calls, &stored));
                 compared.push(hash);
             }
             Err(error) => {
@@ -129,6 +153,5 @@ fn violations(finished: &Finished, time: Duration) -> Vec<Violation> {
     if compared.len() > 1 {
         violations.push(Violation::new(format!("the data of the members differs: {compared:?}")));
     }
-    violations.extend(finished.etcd.iter().flat_map(|etcd| etcd.violations(&finished.calls, time)));
     violations
 }

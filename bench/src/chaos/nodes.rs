@@ -78,8 +78,8 @@ pub(crate) fn id_of(place: usize) -> NodeId {
 }
 
 impl Nodes {
-    /// Starts the first members of a cluster, and waits until a write succeeds.
-    pub(crate) async fn start_members(
+    /// Starts the first members of a cluster.
+    pub(crate) fn start_members(
         mut cluster: Cluster,
         machines: Option<MachineFaults>,
         earlier: Option<PathBuf>,
@@ -97,8 +97,9 @@ impl Nodes {
             etcd: cluster.ports(node).etcd,
             data_directory: cluster.data_dir(node),
         };
+        let client = cluster.client_with(cluster.endpoints(), Retry::WhenSafe, STATUS_TIME_MAX);
         Ok(Self {
-            client: cluster.client_with(cluster.endpoints(), Retry::WhenSafe, STATUS_TIME_MAX),
+            client: client.clone(),
             nodes: cluster.ids().map(addresses).collect(),
             faults: cluster.ids().map(|_| Arc::default()).collect(),
             members: Mutex::new(members.collect()),
@@ -106,7 +107,7 @@ impl Nodes {
             damaged: Mutex::default(),
             recordings,
             programs,
-            testbed: AsyncMutex::new(Testbed::of(cluster).await?),
+            testbed: AsyncMutex::new(Testbed { cluster, client }),
         })
     }
 
@@ -259,11 +260,7 @@ impl Nodes {
     /// The incarnation of a node's data; `None` if there is no data yet.
     pub(crate) fn incarnation(&self, place: usize) -> Option<Incarnation> {
         let log = self.nodes[place].data_directory.join("log");
-        let identity = if place == WITNESS {
-            FileLogStore::identity_of(log)
-        } else {
-            RocksLogStore::identity_of(log)
-        };
+        let identity = FileLogStore::identity_of(&log).or_else(|_| RocksLogStore::identity_of(log));
         identity.ok().flatten().map(|identity| identity.incarnation)
     }
 

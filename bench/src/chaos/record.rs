@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft_server::kv::state_machine::{KeyValue, Revision};
+use serde::{Deserialize, Serialize};
 
 /// What a value has besides its number, so that logs grow.
 const PADDING: &str = "................................................................";
 
 /// The number of a call. A value that the call writes contains it, so that no two writes are equal.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub(crate) struct CallNumber(pub(crate) u64);
 
 impl CallNumber {
@@ -27,7 +28,7 @@ impl CallNumber {
 }
 
 /// The state of a key: the revision that wrote it, and the call.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Version {
     pub(crate) revision: Revision,
     pub(crate) writer: Option<CallNumber>,
@@ -40,7 +41,7 @@ impl From<KeyValue> for Version {
 }
 
 /// What a client requests.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Sets the key.
     Put,
@@ -51,7 +52,7 @@ pub(crate) enum Request {
 }
 
 /// What a client learned.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// The key was set at this revision of the store. Before, it had this version.
     Written { at: Revision, before: Option<Version> },

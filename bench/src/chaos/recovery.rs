@@ -30,6 +30,15 @@ impl RecoveryTimes {
     }
 }
 
+/// Waits until a new cluster serves. No watcher would see a write at that time.
+pub(crate) async fn starts(client: &RecordedClient) -> anyhow::Result<()> {
+    let read = || async {
+        let outcome = client.call(Bytes::from_static(b"probe"), Request::Get).await;
+        matches!(outcome, Ok(Outcome::Read { .. })).then_some(())
+    };
+    until(AGREEMENT_TIME_MAX, read).await.context("the cluster does not start")
+}
+
 /// Waits until a write is accepted. Returns how long that took.
 pub(crate) async fn accepts_a_write(
     nodes: &Nodes,

@@ -23,6 +23,7 @@ use crate::recordings::Recordings;
 use crate::recovery::{self, RecoveryTimes};
 use crate::schedule::{FaultKind, Schedule};
 use crate::timeline::{PastFault, Timeline};
+use crate::verify::StoredVersions;
 
 /// The members at first, and the nodes that can be added.
 const MEMBERS: usize = 3;
@@ -32,6 +33,7 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(3);
 const SMALL_LOG: &str = "compaction_kept_entries = 100\ncompaction_kept_bytes = \"32KiB\"\n\
                          compaction_follower_bytes = \"32KiB\"\n";
 const JSON_LOGS: &str = "log_format = \"json\"\n";
+const NO_HTTP: &str = "listen_http = \"off\"\n";
 /// The recordings of a run of any length fit into one replay.
 const SMALL_RING: &str = "recording_bytes = \"4MiB\"\n";
 
@@ -41,23 +43,34 @@ pub(crate) struct Parameters {
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) clients: usize,
+    /// Whether the nodes run a typed service, which has no watches and no leases.
+    pub(crate) is_typed: bool,
 }
 
 /// What is known after a run.
 #[derive(Debug)]
 pub(crate) struct Finished {
     pub(crate) calls: Vec<Call>,
-    /// `None` if the watchers or the holders of leases have not come to an end.
+    /// `None` for a typed service, or if the watchers or the holders of leases have not come to an end.
     pub(crate) etcd: Option<Observations>,
     pub(crate) faults: Vec<PastFault>,
     pub(crate) recovery: RecoveryTimes,
     /// Why the run has ended early, if it has.
     pub(crate) failure: Option<anyhow::Error>,
-    /// The data directories of the members, if these have agreed at the end and have stopped.
-    pub(crate) data: Vec<PathBuf>,
+    /// What the members have, if they have agreed at the end and have stopped.
+    pub(crate) data: Option<Data>,
     pub(crate) snapshots_received: usize,
     /// The directories with the recordings of all processes.
     pub(crate) recordings: Vec<PathBuf>,
+}
+
+/// The writes that have taken effect.
+#[derive(Debug)]
+pub(crate) enum Data {
+    /// Those of the full members of a key-value server.
+    Directories(Vec<PathBuf>),
+    /// As a typed service has answered.
+    Versions(StoredVersions),
 }
 
 /// Runs a cluster in a directory, with this program or that of this build, and perhaps that of an earlier release.
@@ -67,23 +80,13 @@ pub(crate) async fn run(
     earlier: Option<PathBuf>,
     directory: &Path,
 ) -> anyhow::Result<Finished> {
-    let Parameters { seed, time, clients } = parameters;
+    let Parameters { seed, time, clients, is_typed } = parameters;
     let begun = Instant::now();
     let links = Arc::new(DisturbedLinks::new(seed));
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
         .inspect_err(|error| println!("without faults of machines: {error:#}"))
         .ok();
-    let cluster = Cluster::new(Setup {
-        settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
-        has_etcd_port: true,
-        nodes: MEMBERS as u64,
-        spares: SPARES as u64,
-        is_proxied: true,
-        ..Location { server, dir: Some(directory.to_owned()) }.setup()?
-    })?;
-    let witness = id_of(WITNESS).get();
-    let config = format!("witnesses = [{witness}]\n{}", cluster.config_text(witness));
-    std::fs::write(cluster.config(witness), config)?;
+    let cluster = configure(server, directory, is_typed)?;
     let _proxies = LoopbackProxies::start_with(&cluster.routes(), Arc::clone(&links) as _).await?;
 
     let recorder = Arc::new(Recorder::new(begun));
@@ -91,34 +94,39 @@ pub(crate) async fn run(
     full_members.remove(WITNESS);
     let recorded = |retry| {
         let client = cluster.client_with(full_members.clone(), retry, CALL_TIME_MAX);
-        RecordedClient { client, recorder: Arc::clone(&recorder) }
+        RecordedClient { client, is_typed, recorder: Arc::clone(&recorder) }
     };
     let retries = [Retry::ExactlyOnce, Retry::WhenSafe].into_iter().cycle().take(clients);
     let workload = retries.map(recorded).collect();
     let probe = recorded(Retry::ExactlyOnce);
     let operator = cluster.client_with(cluster.endpoints(), Retry::WhenSafe, CALL_TIME_MAX);
     let recordings = Recordings::new(directory.join("recordings"));
-    let nodes =
-        Arc::new(Nodes::start_members(cluster, machines.clone(), earlier, recordings).await?);
+    let nodes = Arc::new(Nodes::start_members(cluster, machines.clone(), earlier, recordings)?);
+    recovery::starts(&probe).await?;
     let operators = Arc::new(Operators::new(Arc::clone(&nodes), operator));
     let timeline = Arc::new(Timeline::new(begun, &directory.join("faults.log"))?);
     let faults = Faults { nodes, links, machines, operators, timeline };
 
-    let etcd = EtcdClients::start(Arc::clone(&faults.nodes), begun, seed).await?;
+    let etcd = if is_typed {
+        None
+    } else {
+        Some(EtcdClients::start(Arc::clone(&faults.nodes), begun, seed).await?)
+    };
     let workload = clients::workload(workload, &mut Rng::with_seed(seed))?;
     let mut recovery = RecoveryTimes::default();
     let periods = periods(&faults, &probe, parameters, begun + time, &mut recovery).await;
     let clients = workload.stop().await;
     let resumed = faults.end_all().await;
-    let (etcd, etcd_ended) = match etcd.stop().await {
-        Ok(observations) => (Some(observations), Ok(())),
-        Err(error) => (None, Err(error)),
+    let observed = match etcd {
+        Some(etcd) => etcd.stop().await.map(Some),
+        None => Ok(None),
     };
-    let stopped = stop(&faults.nodes).await;
+    let (etcd, etcd_ended) = observed.map_or_else(|error| (None, Err(error)), |it| (it, Ok(())));
+    let stopped = stop(&faults.nodes, &probe).await;
     let (data, failure) = match (periods.and(clients).and(resumed).and(etcd_ended), stopped) {
-        (Ok(()), Ok(data)) => (data, None),
-        (Err(error), Ok(data)) => (data, Some(error)),
-        (Err(error), Err(_)) | (Ok(()), Err(error)) => (Vec::new(), Some(error)),
+        (Ok(()), Ok(data)) => (Some(data), None),
+        (Err(error), Ok(data)) => (Some(data), Some(error)),
+        (Err(error), Err(_)) | (Ok(()), Err(error)) => (None, Some(error)),
     };
     let received = faults.nodes.count_in_logs("snapshot received").await;
     let recordings = faults.nodes.recordings();
@@ -133,6 +141,23 @@ pub(crate) async fn run(
         snapshots_received: received,
         recordings,
     })
+}
+
+/// Writes the configurations and the certificates.
+fn configure(server: Option<PathBuf>, directory: &Path, is_typed: bool) -> anyhow::Result<Cluster> {
+    let own = if is_typed { NO_HTTP } else { etcd::SETTINGS };
+    let cluster = Cluster::new(Setup {
+        settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, own].concat(),
+        has_etcd_port: !is_typed,
+        nodes: MEMBERS as u64,
+        spares: SPARES as u64,
+        is_proxied: true,
+        ..Location { server, dir: Some(directory.to_owned()) }.setup()?
+    })?;
+    let witness = id_of(WITNESS).get();
+    let config = format!("witnesses = [{witness}]\n{}", cluster.config_text(witness));
+    std::fs::write(cluster.config(witness), config)?;
+    Ok(cluster)
 }
 
 /// Runs periods until the deadline. An error is something that no correct cluster does.
@@ -186,12 +211,13 @@ async fn all_succeed(mut tasks: JoinSet<anyhow::Result<()>>) -> anyhow::Result<(
     Ok(())
 }
 
-/// Waits until all members agree, and stops them. Returns the data directories of the full members.
-async fn stop(nodes: &Nodes) -> anyhow::Result<Vec<PathBuf>> {
+/// Waits until all members agree, and stops them.
+async fn stop(nodes: &Nodes, client: &RecordedClient) -> anyhow::Result<Data> {
     recovery::agrees(nodes).await?;
+    let answer = if client.is_typed { Some(client.typed().read(&None).await?) } else { None };
     let mut data = Vec::new();
     for place in nodes.members() {
         data.extend(Some(nodes.stop(place).await?).filter(|_| place != WITNESS));
     }
-    Ok(data)
+    Ok(answer.map_or(Data::Directories(data), |it| Data::Versions(it.stored)))
 }

@@ -11,14 +11,15 @@ use raft_server::kv::state_machine::{
 };
 use raft_storage::RocksLogStore;
 use raft_testkit::history::{ContradictionKind, History, Operation, Seen};
+use serde::{Deserialize, Serialize};
 
 use crate::record::{Call, CallNumber, Outcome, Request, Version};
 
 /// All versions of all keys that a node has stored.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoredVersions {
     /// In the order in which they were written.
-    by_key: BTreeMap<Bytes, Vec<Version>>,
+    by_key: BTreeMap<Vec<u8>, Vec<Version>>,
 }
 
 /// Something that no correct cluster does.
@@ -51,13 +52,18 @@ impl StoredVersions {
         let mut by_key = BTreeMap::new();
         for kv in range(&reader, KeyRange::all(), None)?.kvs {
             let versions = versions_of(&reader, &kv.key)?;
-            by_key.insert(kv.key, versions);
+            by_key.insert(kv.key.into(), versions);
         }
         Ok((Self { by_key }, hash))
     }
 
+    /// Adds the latest version of a key.
+    pub(crate) fn push(&mut self, key: Vec<u8>, version: Version) {
+        self.by_key.entry(key).or_default().push(version);
+    }
+
     /// The version of a key at a revision of the store.
-    fn at(&self, key: &Bytes, revision: Revision) -> Option<Version> {
+    pub(crate) fn at(&self, key: &[u8], revision: Revision) -> Option<Version> {
         let versions = self.by_key.get(key)?;
         let count = versions.partition_point(|version| version.revision <= revision);
         versions[..count].last().copied()
@@ -181,7 +187,7 @@ mod tests {
 
     fn stored(versions: &[Option<Version>]) -> StoredVersions {
         let versions = versions.iter().copied().flatten().collect();
-        StoredVersions { by_key: [(Bytes::from_static(b"key"), versions)].into() }
+        StoredVersions { by_key: [(b"key".to_vec(), versions)].into() }
     }
 
     const fn written(at: u64, before: Option<Version>) -> Outcome {

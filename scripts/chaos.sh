@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Runs the key-value server under faults for MINUTES, and then a typed service for half as long. Each run verifies what its
+# clients saw, and Porcupine judges that again. With EARLIER, the program of an earlier release, half of the servers
+# begin with that.
+#
+# usage: chaos.sh TARGET_DIR SERVER MINUTES [EARLIER]
+set -euo pipefail
+
+if [ "$#" -lt 3 ] || [ "$#" -gt 4 ]; then
+    echo "usage: $0 TARGET_DIR SERVER MINUTES [EARLIER]" >&2
+    exit 2
+fi
+target_dir="$(realpath -m "$1")"
+server="$(realpath -e "$2")"
+minutes="$3"
+earlier="${4:+$(realpath -e "$4")}"
+cd "$(dirname "$0")/.."
+source scripts/go.sh
+
+judge="$target_dir/tools/registers"
+
+# Takes the name of the history, and the flags of the run.
+run() {
+    local history="$target_dir/chaos-$1.jsonl"
+    shift
+    "$target_dir/debug/chaos" --history "$history" "$@"
+    [ -z "$judge" ] || "$judge" "$history"
+    rm "$history"
+}
+
+if find_go "$target_dir"; then
+    go -C scripts/etcd/go build -o "$judge" ./registers
+else
+    echo "Porcupine is skipped: put Go $go_version on PATH, or micromamba, which then installs it" >&2
+    judge=
+fi
+run server --minutes "$minutes" --server "$server" ${earlier:+--earlier "$earlier"}
+run service --minutes "$(awk -v minutes="$minutes" 'BEGIN { print minutes / 2 }')" --typed
