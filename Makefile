@@ -39,7 +39,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .DEFAULT_GOAL := help
 .PHONY: api api-lists python book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm server-swarm coverage mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses narrow-link
 .PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures upgrade-groups
 
@@ -143,7 +143,7 @@ features:
 compatibility: prerequisites ## Compile the programs of each release, or with ONLY=VERSION of one, with the crates as they are
 	@scripts/compatibility.sh "$(TARGET_DIR)" $(ONLY)
 
-release-checks: minimum-rust macos semver advisories packages book upgrade-groups crashloop fuzz
+release-checks: minimum-rust macos semver advisories packages book upgrade-groups crashloop server-swarm fuzz
 release-checks: bounded-disk install-bench etcd-sizes bench-tcp large package-test ten-minutes specification
 release-checks: ## Run each check that is neither in .ci/run nor in acceptance; takes hours, and needs root
 
@@ -216,7 +216,7 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 
 chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; EARLIER is the program of a release to mix in
 	$(CARGO) build --workspace --bin chaos
-	"$(TARGET_DIR)/debug/chaos" --server "$(SERVER)" --minutes $(MINUTES) $(if $(EARLIER),--earlier "$(EARLIER)")
+	@scripts/chaos.sh "$(TARGET_DIR)" "$(SERVER)" "$(MINUTES)" "$(EARLIER)"
 
 witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each figure; takes BENCH_ARGS
 	$(CARGO) build --workspace --bin witnesses
@@ -277,11 +277,22 @@ dashboard-pictures: server ## Take pictures of the dashboard of real nodes; need
 
 swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds, as many with an operator who makes mistakes, and hosts of many groups and of shards with a quarter of them
 	$(CARGO) build --workspace --bin raft-testkit
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --cores --seeds 0..$$((5 * $(SEEDS)))
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --cores --seeds 1000000..$$((1000000 + $(SEEDS)))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --world --seeds 0..$(SEEDS) $$([ $(SEEDS) -lt 2000 ] || echo --pairs)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --seeds 0..$$(($(SEEDS) / 10))
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --operator --seeds 0..$$(($(SEEDS) / 8))
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --groups --seeds 0..$$(($(SEEDS) / 40))
+
+server-swarm: prerequisites ## Run the random tests of the key-value server and of its store with more seeds than `make test`
+	CLIENT_SEEDS=100 KV_SEEDS=40 $(CARGO) test -p raft-server-daemon -p raft-server-store -p same-features -- simulated:: random
+
+coverage: ## Show which lines of the core, the node and the groups the random runs reach; takes SEEDS
+	@scripts/coverage.sh "$(TARGET_DIR)" "$(SEEDS)"
 
 mutants: mutants-listed mutants-generated ## Show which mistakes in raft-core and in its host the tests find
 

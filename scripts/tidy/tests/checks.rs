@@ -10,6 +10,7 @@ const NO_CHECKS: &[&str] = &[
     // They build, install, rewrite or show something.
     "api",
     "build",
+    "coverage",
     "dashboard-pictures",
     "demo",
     "help",
