@@ -2,6 +2,7 @@
 //!
 //! The judge reads the text of the answers, as an operator does. A crashed process leaves no recording.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+#![expect(clippy::print_stdout, reason = "a failure shows the table of the verdicts")]
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
