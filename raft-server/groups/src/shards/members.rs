@@ -15,6 +15,7 @@ use super::error::ShardError;
 use super::format::{Fact, Header, Record, Stage, read_header};
 use super::local::Local;
 use super::machine::{Machine, stored_index};
+use super::memory::is_damage;
 use super::proof::Proof;
 use super::shard::{Change, Shard};
 use crate::error::GroupError;
@@ -37,7 +38,8 @@ pub(super) fn load(local: &Arc<Local>) -> Result<(), StorageFailure> {
         let stored = engine.stored(group);
         // The checkpoints of a `MemoryEngine` share no data, so damage costs one member.
         let has_had_log = !matches!(local.parts.registry.absence(group), Absence::Unknown);
-        if !matches!(stored, Ok(Some(_))) && checkpoints.contains(&group) && has_had_log {
+        let is_damaged = stored.as_ref().map_or_else(is_damage, Option::is_none);
+        if is_damaged && checkpoints.contains(&group) && has_had_log {
             if local.parts.registry.has(group) {
                 let error = stored.err().map(tracing::field::display);
                 tracing::error!(target: TARGET, %group, error, "the checkpoint of a shard is damaged, so its member does not start");
@@ -99,7 +101,7 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         let taken = record.shard.frozen().filter(|_| record.stage == Stage::Merged);
         let proof = match taken.map(Proof::Taken).or(known) {
             None if is_destroyed => Some(Proof::Tombstone),
-            None => removal(local, &record, heard).await,
+            None => removal(local, &record, heard).await?,
             known => known,
         };
         let Some(proof) = proof else {
@@ -118,17 +120,30 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
 }
 
 /// `heard` is of the member's own history.
-async fn removal(local: &Local, record: &Record, heard: Option<Box<Fact>>) -> Option<Proof> {
+async fn removal(
+    local: &Local,
+    record: &Record,
+    heard: Option<Box<Fact>>,
+) -> Result<Option<Proof>, ShardError> {
     let group = record.shard.group;
     let facts = heard.map(|it| *it).into_iter().chain(local.fact(group));
-    let fact = facts.filter(|it| lacks_member(local, record, it)).max_by_key(|it| it.applied)?;
-    let stands = !may_be_added_after(local, group, fact.applied).await
-        && !has_split_to_apply(local, record, &fact.shard).await;
-    stands.then_some(Proof::Removal(fact.shard.version))
+    let latest = facts.filter(|it| lacks_member(local, record, it)).max_by_key(|it| it.applied);
+    let Some(fact) = latest else { return Ok(None) };
+    if may_be_added_after(local, group, fact.applied).await {
+        return Ok(None);
+    }
+    if has_split_to_apply(local, record, &fact.shard).await {
+        return Err(ShardError::Invalid(format!(
+            "it has yet to apply the split at entry {}: if this lasts, recover it and add it to the shard again",
+            fact.shard.since.index
+        )));
+    }
+    Ok(Some(Proof::Removal(fact.shard.version)))
 }
 
-/// Whether the log of this member has the split that this description is in, and the member has not applied it. It may be
-/// the only voter of the child that has the data.
+/// Whether this member has to apply the split that this description is in before it is deleted: the child may have no other
+/// voter with the data. One that does not know of the commit never applies it, and its keys would keep its host from
+/// joining the child. So that one stays only if it was the only voter.
 async fn has_split_to_apply(local: &Local, record: &Record, shard: &Shard) -> bool {
     let split = shard.since;
     let is_splitting = matches!(shard.change, Some(Change::Splitting(_)));
@@ -136,9 +151,9 @@ async fn has_split_to_apply(local: &Local, record: &Record, shard: &Shard) -> bo
         return false;
     }
     if let Some(handle) = local.parts.registry.handle(shard.group) {
-        // The split is committed, so every later leader has it.
-        let last = handle.status().await.raft.last_log;
-        return last.term >= split.term && last.index >= split.index;
+        let raft = handle.status().await.raft;
+        let was_alone = record.membership.voters.iter().eq([&local.node()]);
+        return raft.commit_index >= split.index || was_alone && raft.last_log.index >= split.index;
     }
     match local.parts.log.recovered(shard.group).await {
         Ok(Some(stopped)) => stopped.terms.term_at(split.index) == Some(split.term),

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::engine::{ShardEngine, ShardMachine, StoredShard, Transition};
-use super::format::{decode, encode};
+use super::format::{MAGIC, decode, encode};
 use super::keys::KeyRange;
 use super::shard::Shard;
 use crate::host::GroupHost;
@@ -26,6 +26,14 @@ use crate::unpoisoned::lock;
 
 /// A write up to this size needs no more space than a batch of the log, so it is never refused.
 const UNCHECKED_BYTES_MAX: usize = 64 << 10;
+
+/// The words of `SnapshotError::Corrupt`. A reader passes on only the text of its error.
+const DAMAGED: &str = " is damaged: ";
+
+/// Whether a checkpoint has other bytes than were written. A disk that fails to read it is no damage, nor is a later format.
+pub(super) fn is_damage(error: &StorageFailure) -> bool {
+    error.reason.contains(DAMAGED)
+}
 
 /// The data of one shard in a [`MemoryEngine`]. The default has no data. Requests and results are
 /// [encoded](raft_server_node::typed::encode). [`TypedMachine::apply_membership`] is not called.
@@ -78,9 +86,11 @@ impl<M: MemoryShard> MemoryEngine<M> {
 impl<M: MemoryShard> ShardEngine for MemoryEngine<M> {
     fn list(&self) -> Result<Vec<GroupId>, StorageFailure> {
         for group in self.checkpoints.groups()? {
-            // `stored` reports the error, for this shard alone.
-            if let Ok(Some(written)) = self.checkpoints.read(group) {
-                self.checkpoints.complete(group, written)?;
+            match self.checkpoints.read(group) {
+                Ok(Some(written)) => self.checkpoints.complete(group, written)?,
+                // Any other error may hide a write that has to be completed before a shard starts.
+                Err(error) if !is_damage(&error) => return Err(error),
+                Ok(None) | Err(_) => {}
             }
         }
         self.checkpoints.groups()
@@ -185,7 +195,12 @@ impl Checkpoints {
         let store = self.store(group)?;
         let reader =
             store.latest().map(|it| store.open(it.last)).transpose().map_err(StorageFailure::of)?;
-        reader.flatten().map(|mut it| Ok(decode(&it.read_to_end(usize::MAX)?)?.0)).transpose()
+        let Some(mut reader) = reader.flatten() else { return Ok(None) };
+        let bytes = reader.read_to_end(usize::MAX)?;
+        if !bytes.starts_with(MAGIC) {
+            return Err(StorageFailure::of(format!("shard {group}{DAMAGED}this is no checkpoint")));
+        }
+        Ok(Some(decode(&bytes)?.0))
     }
 
     /// A refusal stops one shard, and a full disk would stop the host. Two checkpoints in one write are written twice.

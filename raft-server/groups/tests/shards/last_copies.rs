@@ -4,14 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use raft_core::{MembershipChange, NodeId};
-use raft_server_groups::shards::{KeyRange, MemoryEngine, Shards};
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
 use raft_server_groups::{GroupError, GroupHost, Recovery};
+use raft_server_node::typed::encode;
 use raft_storage::{FileSnapshotStores, MemLogStore, new_identity};
 use raft_transport_mem::Hub;
 
 use super::world::{LEFT, RIGHT, Words, World};
 use crate::cluster::{CLUSTER, PATIENCE, until, voters};
 use crate::machine::{Gate, HELD, HOLDS_ONCE, Text};
+
+const WORD: &[u8] = b"word on the right";
 
 #[tokio::test]
 async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_child() {
@@ -37,6 +40,9 @@ async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_
             || world.host(1).group(LEFT).is_none() || first.history_now().removal.is_some();
         until("the old voter knows of its removal", has_heard).await;
         world.put(2, LEFT, b"b").await.unwrap();
+        let proof = first.history_now().removal.unwrap();
+        let refused = world.host(1).destroy_removed(LEFT, proof).await;
+        assert!(matches!(refused, Err(GroupError::Busy(_))), "{refused:?}");
         gate.set_closed(false);
     };
     tokio::select! {
@@ -67,6 +73,36 @@ async fn damaged_checkpoint_costs_one_member_which_is_then_replaced() {
 /// The store does not list such a file, so the shard seems to have no checkpoint.
 #[tokio::test]
 async fn shard_whose_checkpoint_is_cut_short_is_damaged_and_no_ordinary_group() {
+    expect_damage(restart_after(|file| fs::write(file, b"cut").unwrap()).await.unwrap());
+}
+
+#[tokio::test]
+async fn flipped_bit_in_the_data_of_a_checkpoint_is_damage() {
+    let flip = |file: &Path| {
+        let mut bytes = fs::read(file).unwrap();
+        let at = bytes.windows(WORD.len()).position(|it| it == WORD).unwrap();
+        bytes[at] ^= 1;
+        fs::write(file, bytes).unwrap();
+    };
+    expect_damage(restart_after(flip).await.unwrap());
+}
+
+#[tokio::test]
+async fn checkpoint_that_cannot_be_read_is_no_damage() {
+    let unreadable = |file: &Path| {
+        fs::remove_file(file).unwrap();
+        fs::create_dir(file).unwrap();
+    };
+    restart_after(unreadable).await.unwrap_err();
+}
+
+fn expect_damage(Recovery { started, failed, .. }: Recovery) {
+    assert_eq!(started, [LEFT]);
+    assert!(matches!(failed[..], [(RIGHT, GroupError::Damaged(_))]), "{failed:?}");
+}
+
+/// Changes the file with the checkpoint of the right one of two shards, and starts their only host again.
+async fn restart_after(change: impl Fn(&Path)) -> Result<Recovery, ShardError> {
     let (directory, log) = (tempfile::tempdir().unwrap(), MemLogStore::new());
     let identity = new_identity(CLUSTER, NodeId(1));
     let start = async || {
@@ -74,25 +110,29 @@ async fn shard_whose_checkpoint_is_cut_short_is_damaged_and_no_ordinary_group() 
         let builder = GroupHost::builder(identity).store(log.restarted()).snapshots(stores);
         let host = builder.connect(|inbox| Ok(Hub::new().join(NodeId(1), inbox))).start();
         let host = host.await.unwrap();
-        (Shards::open(&host, MemoryEngine::<Words>::new(&host)).await.unwrap(), host)
+        (Shards::open(&host, MemoryEngine::<Words>::new(&host)).await, host)
     };
     let (shards, host) = start().await;
+    let (shards, word) = (shards.unwrap(), encode(&WORD).unwrap());
     shards.create(LEFT, KeyRange::default(), voters([1])).await.unwrap();
+    shards.propose(LEFT, KeyRange::single(WORD), &word, PATIENCE).await.unwrap();
     shards.split(LEFT, b"m", Some(RIGHT), PATIENCE).await.unwrap();
+    let member = format!("{RIGHT}-{}", host.identity_of(RIGHT).incarnation);
     host.shutdown().await;
     drop((shards, host));
     let paths = |path: &Path| fs::read_dir(path).unwrap().map(|it| it.unwrap().path());
-    let is_right = |it: &PathBuf| it.file_name().unwrap().to_string_lossy().starts_with("2-");
-    for file in paths(directory.path()).filter(is_right).flat_map(|it| paths(&it)) {
-        fs::write(file, b"cut").unwrap();
-    }
+    let is_checkpoint = |it: &PathBuf| {
+        let name = it.file_name().unwrap().to_string_lossy();
+        name.starts_with("2-") && name != member
+    };
+    paths(directory.path())
+        .filter(is_checkpoint)
+        .flat_map(|it| paths(&it))
+        .for_each(|it| change(&it));
 
     let (shards, host) = start().await;
+    let shards = shards?;
     let others = host.recover(|_| Ok(Text::default())).await;
     assert!(others.started.is_empty() && others.failed.is_empty(), "{others:?}");
-    let Recovery { started, failed, .. } = shards.recover().await;
-    assert!(
-        started == [LEFT] && matches!(failed[..], [(RIGHT, GroupError::Damaged(_))]),
-        "{failed:?}"
-    );
+    Ok(shards.recover().await)
 }
