@@ -72,6 +72,14 @@ fn written_plan_repeats_its_run() {
 }
 
 #[test]
+#[cfg(feature = "cli")]
+fn program_prints_the_plan_of_a_seed() {
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+    let printed = program.args(["swarm", "--world", "--seeds", "7..8", "--plan"]).output().unwrap();
+    assert_eq!(String::from_utf8(printed.stdout).unwrap(), text_of(&WorldPlan::of_seed(7)));
+}
+
+#[test]
 fn wrong_plan_is_refused_with_its_line() {
     let text = text_of(&WorldPlan::of_seed(0));
     let first = text.lines().next().unwrap();

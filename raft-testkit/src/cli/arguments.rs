@@ -92,6 +92,9 @@ pub(crate) enum Command {
         /// Looks for a shorter plan that fails in the same way, which takes up to some minutes.
         #[arg(long, requires = "world")]
         shrink: bool,
+        /// Prints the plan of the first seed, for `repeat`, and runs nothing.
+        #[arg(long, requires = "world", conflicts_with_all = ["pairs", "shrink"])]
+        plan: bool,
     },
     /// Carries out the plan of a random run of whole nodes or of a world, which `swarm` writes for a run that fails.
     Repeat {

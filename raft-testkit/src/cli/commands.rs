@@ -41,6 +41,7 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Replay(args) => replay::run(args),
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
+        Command::Swarm { seeds, plan: true, .. } => world::print_plan(seeds.start),
         Command::Swarm { seeds, world: true, pairs, shrink, .. } => {
             world::search(seeds, pairs, shrink)
         }

@@ -37,10 +37,18 @@ pub(super) fn search(
         return Ok(ExitCode::SUCCESS);
     }
     output::print_error(&format!(
-        "these pairs did not occur; run more seeds:\n{}",
-        missing.join("\n")
+        "{} pairs did not occur, such as `{}`: run more seeds",
+        missing.len(),
+        missing[0]
     ));
     Ok(ExitCode::FAILURE)
+}
+
+pub(super) fn print_plan(seed: u64) -> Result<ExitCode, CommandError> {
+    let mut text = Vec::new();
+    WorldPlan::of_seed(seed).write(&mut text).map_err(CommandError::Output)?;
+    output::print(&String::from_utf8_lossy(&text)).map_err(CommandError::Output)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 pub(super) fn repeat(path: &Path, text: &str, wants_trace: bool) -> Result<ExitCode, CommandError> {

@@ -37,9 +37,14 @@ pub(super) async fn take(world: Arc<World>, mut step: Step) {
     }
     world.shared.log(format_args!("{step:?}"));
     let is_order = Kind::ORDERS.contains(&step.kind);
-    if is_order { order(&world, &step).await } else { cause(&world, &step).await }
-        .into_iter()
-        .for_each(|()| note());
+    match if is_order { order(&world, &step).await } else { cause(&world, &step).await } {
+        Some(()) => note(),
+        None if is_order => {}
+        None => world.shared.log(format_args!(
+            "{:?} is skipped: node {} lacks what it needs, or no quorum would be left",
+            step.kind, step.node
+        )),
+    }
 }
 
 /// The fault of a machine or of the network that a step stands for, if it is one.

@@ -180,7 +180,7 @@ impl WorldPlan {
 }
 
 fn parse<T: serde::de::DeserializeOwned>(line: &str) -> Result<T, String> {
-    serde_json::from_str(line).map_err(|error| error.to_string())
+    serde_json::from_str(line).map_err(|error| error.to_string().replace("line 1 column", "column"))
 }
 
 fn within(name: &str, value: u64, least: u64, most: u64) -> Result<(), String> {
