@@ -1,9 +1,12 @@
 //! The problems in the report of a host, and whether it may be stopped now.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{GroupId, NodeId};
+use bytes::Bytes;
+use raft_core::ports::{BootstrapFingerprint, Inbox};
+use raft_core::{GroupId, Message, NodeId};
 use raft_server_groups::{GroupHost, HostReport, Start};
 use raft_server_node::{ProblemKind, StopAnswer, StopVerdict};
 use raft_transport_mem::Hub;
@@ -21,6 +24,25 @@ async fn until_report(host: &GroupHost, holds: impl Fn(&HostReport) -> bool) -> 
             return report;
         }
         assert!(began.elapsed() < PATIENCE, "{:?}", report.groups);
+    }
+}
+
+/// Drops the messages of groups, and passes on those between hosts.
+struct OnlyNotes(Arc<dyn Inbox>);
+
+impl Inbox for OnlyNotes {
+    fn deliver(&self, _: Message) {}
+
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        self.0.deliver_from_host(from, payload);
+    }
+
+    fn peer_unreachable(&self, peer: NodeId) {
+        self.0.peer_unreachable(peer);
+    }
+
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
+        self.0.bootstrap_fingerprint()
     }
 }
 
@@ -68,6 +90,16 @@ async fn one_group_that_needs_a_host_is_enough() {
 
 #[tokio::test]
 async fn report_does_not_count_a_wiped_member_as_a_full_copy() {
+    wipe_a_full_member(false).await;
+}
+
+/// The leader then rests on the word of that host, and sends the successor no heartbeat that it would answer.
+#[tokio::test]
+async fn report_names_a_successor_that_has_missed_the_last_heartbeat() {
+    wipe_a_full_member(true).await;
+}
+
+async fn wipe_a_full_member(misses_heartbeats: bool) {
     let hub = Hub::new();
     let hosts = three_hosts(&hub, |it| it).await;
     let start = || Start::empty(voters(1..=2).with_witness(NodeId(3)));
@@ -82,10 +114,17 @@ async fn report_does_not_count_a_wiped_member_as_a_full_copy() {
     until("all are pinned", || leader.committed_membership().incarnation(NodeId(2)).is_some())
         .await;
     hosts[1].shutdown().await;
-    let empty = builder(&hub, 2).start().await.unwrap();
+    let (mut empty, joined) = (builder(&hub, 2), hub.clone());
+    if misses_heartbeats {
+        empty = empty.connect(move |inbox| Ok(joined.join(NodeId(2), Arc::new(OnlyNotes(inbox)))));
+    }
+    let empty = empty.start().await.unwrap();
     empty.create(GroupId(1), Start::join(), Text::default()).await.unwrap();
-    let report =
-        until_report(&hosts[0], |it| it.members().any(|it| it.full_copies == Some(1))).await;
+    let is_wiped = |it: &raft_server_groups::MemberReport| {
+        it.problems.iter().any(|it| it.kind == ProblemKind::VoterLostData)
+    };
+    let report = until_report(&hosts[0], |it| it.members().any(is_wiped)).await;
+    assert_eq!(Vec::from_iter(report.members().map(|it| it.full_copies)), [Some(1)]);
     let kinds = Vec::from_iter(report.members().flat_map(|it| &it.problems).map(|it| it.kind));
     assert_eq!(kinds, [ProblemKind::OneFullCopy, ProblemKind::VoterLostData]);
     assert!(report.explanation.to_string().contains("in group 1, node 2 has lost its data"));
