@@ -17,7 +17,7 @@ use super::nodes::{self, Ended, Nodes};
 use crate::client_file::ClientFile;
 
 /// The time limit for a first leader, and for a restarted node to catch up.
-pub(super) const READY_TIME_MAX: Duration = Duration::from_secs(30);
+const READY_TIME_MAX: Duration = Duration::from_secs(30);
 /// The interval at which the state of a node is read. Nodes are other processes and send no
 /// notification.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -77,21 +77,32 @@ impl DevCluster {
     /// Waits until a linearizable read succeeds, and returns the leader's id. A node that exits
     /// meanwhile is an error.
     pub(super) async fn ready(&mut self) -> Result<u64, Failure> {
-        let (nodes, client) = (&mut self.nodes, &self.client);
+        let is_typed = self.is_typed;
+        self.wait("no leader", 1, async |client| first_read(client, is_typed).await).await?;
+        self.directory.bootstrapped().map_err(directory_failure)?;
+        self.leader().await
+    }
+
+    /// Fails as soon as a node exits. After [`READY_TIME_MAX`] it says what is `missing`, with the log of this node.
+    pub(super) async fn wait(
+        &mut self,
+        missing: &str,
+        id: u64,
+        waiting: impl AsyncFnOnce(&Client),
+    ) -> Result<(), Failure> {
         let outcome = tokio::select! {
-            outcome = tokio::time::timeout(READY_TIME_MAX, first_read(client, self.is_typed)) => outcome,
-            ended = nodes.next_end() => {
+            outcome = tokio::time::timeout(READY_TIME_MAX, waiting(&self.client)) => outcome,
+            ended = self.nodes.next_end() => {
                 return Err(Failure::new(Exit::Failure, self.end_report(&ended)));
             }
         };
-        if outcome.is_err() {
-            let log = nodes::last_lines(&self.directory.log(1), 5);
-            let message =
-                format!("no leader within {READY_TIME_MAX:?}; the log of node 1 ends with\n{log}");
-            return Err(Failure::new(Exit::Failure, message));
-        }
-        self.directory.bootstrapped().map_err(directory_failure)?;
-        self.leader().await
+        outcome.map_err(|_| {
+            let log = nodes::last_lines(&self.directory.log(id), 5);
+            let message = format!(
+                "{missing} within {READY_TIME_MAX:?}; the log of node {id} ends with\n{log}"
+            );
+            Failure::new(Exit::Failure, message)
+        })
     }
 
     /// The leader that a running node reports.

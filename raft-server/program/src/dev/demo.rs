@@ -4,10 +4,11 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Instant;
 
+use raft_server_client::Client;
 use raft_server_operations::process::exit::{Exit, Failure};
 use tokio::process::Command;
 
-use super::cluster::{DevCluster, POLL_INTERVAL, READY_TIME_MAX};
+use super::cluster::{DevCluster, POLL_INTERVAL};
 use crate::output::show;
 use crate::shell_word::quote;
 
@@ -59,7 +60,7 @@ async fn run_command(cluster: &DevCluster, arguments: &[&str]) -> Result<(), Fai
 }
 
 /// Waits until a node has applied the entries that were committed when this was called.
-async fn caught_up(cluster: &DevCluster, id: u64) -> Result<(), Failure> {
+async fn caught_up(cluster: &mut DevCluster, id: u64) -> Result<(), Failure> {
     let (directory, client) = (cluster.directory(), cluster.client());
     let mut wanted = None;
     for node in directory.nodes().iter().filter(|node| node.id != id) {
@@ -69,7 +70,7 @@ async fn caught_up(cluster: &DevCluster, id: u64) -> Result<(), Failure> {
     }
     let address = directory.node(id).map(|node| node.client.to_string());
     let Some((address, wanted)) = address.zip(wanted) else { return Ok(()) };
-    let waiting = async {
+    let waiting = async |client: &Client| {
         loop {
             match client.status_of(&address).await {
                 Ok(report) if report.applied_index >= wanted => return,
@@ -77,9 +78,7 @@ async fn caught_up(cluster: &DevCluster, id: u64) -> Result<(), Failure> {
             }
         }
     };
-    tokio::time::timeout(READY_TIME_MAX, waiting).await.map_err(|_| {
-        Failure::new(Exit::Failure, format!("node {id} does not catch up; see its log"))
-    })
+    cluster.wait(&format!("node {id} does not catch up"), id, waiting).await
 }
 
 /// Prints a line of explanation.

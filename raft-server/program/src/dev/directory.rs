@@ -26,6 +26,8 @@ pub(super) struct DevDirectory {
     path: PathBuf,
     cluster: Cluster,
     _lock: DirectoryLock,
+    /// Keeps a cluster that is created beside this one from choosing the ports of a node that is down.
+    _ports: Option<LoopbackPorts>,
 }
 
 /// The cluster that the directory holds.
@@ -125,12 +127,12 @@ impl DevDirectory {
             if in_use { DirectoryError::InUse(path.clone()) } else { DirectoryError::Lock(error) }
         })?;
         let cluster_path = path.join(CLUSTER_FILE);
-        let cluster = match std::fs::read_to_string(&cluster_path) {
-            Ok(text) => found(&path, &text, options)?,
+        let (cluster, ports) = match std::fs::read_to_string(&cluster_path) {
+            Ok(text) => (found(&path, &text, options)?, None),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => create(&path, options)?,
             Err(source) => return Err(file_error("read", &cluster_path, source)),
         };
-        Ok(Self { path, cluster, _lock: lock })
+        Ok(Self { path, cluster, _lock: lock, _ports: ports })
     }
 
     /// The nodes.
@@ -232,7 +234,10 @@ fn found(path: &Path, text: &str, options: ClusterOptions) -> Result<Cluster, Di
 
 /// Creates certificates and configurations. The file that describes the cluster is written last, so
 /// that the next start repeats an interrupted attempt.
-fn create(path: &Path, options: ClusterOptions) -> Result<Cluster, DirectoryError> {
+fn create(
+    path: &Path,
+    options: ClusterOptions,
+) -> Result<(Cluster, Option<LoopbackPorts>), DirectoryError> {
     let count = options.nodes.unwrap_or(3);
     if count == 0 || count > MEMBERS_MAX {
         return Err(DirectoryError::Nodes(count));
@@ -241,9 +246,12 @@ fn create(path: &Path, options: ClusterOptions) -> Result<Cluster, DirectoryErro
         return Err(DirectoryError::Witness);
     }
     let witness = options.has_witness.then_some(count as u64);
-    let nodes = match options.base_port {
-        Some(base) => consecutive_ports(base, count)?,
-        None => free_ports(count).map_err(DirectoryError::Ports)?,
+    let (nodes, reserved) = if let Some(base) = options.base_port {
+        (consecutive_ports(base, count)?, None)
+    } else {
+        let reserved =
+            LoopbackPorts::reserve(2 * count, 2 * count).map_err(DirectoryError::Ports)?;
+        (nodes_at(&reserved), Some(reserved))
     };
     let cluster_id = ClusterId(fastrand::u128(1..));
     certify(path, cluster_id, &nodes)?;
@@ -262,7 +270,7 @@ fn create(path: &Path, options: ClusterOptions) -> Result<Cluster, DirectoryErro
     };
     write(path, CLIENT_FILE, &client.to_toml())?;
     write(path, CLUSTER_FILE, &cluster.to_toml())?;
-    Ok(cluster)
+    Ok((cluster, reserved))
 }
 
 /// Creates certificates for the nodes and a client. The private key of the authority is not kept.
@@ -307,13 +315,12 @@ fn node_config(cluster: &Cluster, node: &DevNode, is_typed: bool) -> String {
     text
 }
 
-/// Ports that are free now. The system gives none of them to an outgoing connection later.
-fn free_ports(count: usize) -> Result<Vec<DevNode>, std::io::Error> {
-    let reserved = LoopbackPorts::reserve(2 * count, 2 * count)?;
+/// Gives each node two ports of each protocol.
+fn nodes_at(reserved: &LoopbackPorts) -> Vec<DevNode> {
     let udp: Vec<_> = reserved.udp().collect();
     let tcp: Vec<_> = reserved.tcp().collect();
     let nodes = (1..).zip(udp.chunks(2)).zip(tcp.chunks(2));
-    Ok(nodes
+    nodes
         .map(|((id, udp), tcp)| DevNode {
             id,
             peer: udp[0],
@@ -321,7 +328,7 @@ fn free_ports(count: usize) -> Result<Vec<DevNode>, std::io::Error> {
             http: tcp[0],
             etcd: Some(tcp[1]),
         })
-        .collect())
+        .collect()
 }
 
 fn consecutive_ports(base: u16, count: usize) -> Result<Vec<DevNode>, DirectoryError> {
@@ -392,6 +399,14 @@ mod tests {
         let error = dev.check_ports().unwrap_err().to_string();
         assert!(error.contains("of node 2 is in use"), "{error}");
         assert!(error.contains("another `raft-server dev`"), "{error}");
+    }
+
+    /// A port for TCP is reserved by a UDP socket.
+    #[test]
+    fn ports_of_a_new_cluster_stay_reserved_while_its_nodes_are_down() {
+        let directory = tempfile::tempdir().unwrap();
+        let dev = DevDirectory::open(directory.path(), ANY).unwrap();
+        assert!(dev.nodes().iter().all(|node| UdpSocket::bind(node.http).is_err()));
     }
 
     #[test]
