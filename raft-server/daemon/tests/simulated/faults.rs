@@ -156,7 +156,6 @@ impl Faults {
     }
 
     /// These nodes keep their disks and their memberships, and datagrams have no snapshots to alter or to hold back.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "these runs cannot have the others")]
     async fn cause_planned(&self, PlannedFault { node, fault, .. }: PlannedFault) {
         let time = Duration::from_millis;
         match self.nodes.machine(node).cause(fault).await {
