@@ -34,6 +34,11 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
 }
 
 #[test]
+fn followers_answer_while_a_slow_leader_is_overloaded() {
+    assert!(WorldSwarm::of_seeds(695..696).run().count("writes past a slow leader") > 0);
+}
+
+#[test]
 fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();
     let count = |name: &str| pairs.iter().find(|it| it.0 == name).map(|it| it.1);

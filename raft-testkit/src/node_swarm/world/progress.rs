@@ -26,6 +26,8 @@ const WRITES_TIME_MAX: Duration = Duration::from_secs(60);
 const STEADY_ROUNDS: usize = 5;
 /// It allows for overload, and for the pauses between snapshots that were refused.
 const TIME_MAX: Duration = Duration::from_secs(180);
+/// A leader whose state machine is further behind that of a follower counts as slow.
+const SLOW_ENTRIES: u64 = 10;
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Heals a quorum, gives the other machines the lasting faults, and checks what that quorum has to do.
@@ -212,10 +214,42 @@ pub(super) async fn write_all(world: &World) {
         if group().is_some_and(|it| !written.insert(it)) {
             continue;
         }
-        while append_at_leader(world, key).await.is_none() {
+        let at_leader = async {
+            while append_at_leader(world, key).await.is_none() {
+                sleep(PAUSE).await;
+            }
+        };
+        let is_loaded = world.setup.is_overloaded && key == 0;
+        tokio::select! {
+            biased;
+            () = at_leader => {}
+            () = commit_past_a_slow_leader(world), if is_loaded => {}
+        }
+    }
+}
+
+/// Returns when the load has committed more and got a later answer, while the leader's state machine is far behind that of
+/// a follower. Such a leader answers its own clients too late for as long as the overload lasts.
+async fn commit_past_a_slow_leader(world: &World) {
+    let is_slow = |leader: &NodeHandle| {
+        let mut members = world.machines.ids().into_iter().filter_map(|it| world.member(it, 0));
+        members.any(|it| it.applied_index().distance_from(leader.applied_index()) > SLOW_ENTRIES)
+    };
+    let group = loop {
+        match world.leader(0).and_then(|it| world.member(it, 0)).filter(is_slow) {
+            Some(leader) => break leader.identity().group,
+            None => sleep(PAUSE).await,
+        }
+    };
+    let committed = || world.ledger().state().facts.commit_index(group).get();
+    let answered = || world.ledger().state().statistics.count("writes");
+    for count in [&committed as &(dyn Fn() -> u64 + Sync), &answered] {
+        let before = count();
+        while count() == before {
             sleep(PAUSE).await;
         }
     }
+    world.count("writes past a slow leader");
 }
 
 /// Returns when the shard of each key is idle at its leader. The target of a merge has the lower keys, and so comes first.
