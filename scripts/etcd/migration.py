@@ -130,8 +130,19 @@ def content(client, compacted):
     }
 
 
+def difference(expected, found):
+    """The path to the first place in which two unequal values differ, and what each has there."""
+    if isinstance(expected, list) and isinstance(found, list):
+        expected, found = dict(enumerate(expected)), dict(enumerate(found))
+    if isinstance(expected, dict) and isinstance(found, dict):
+        key = next(it for it in {**expected, **found} if it not in found or expected.get(it, ...) != found[it])
+        return f"[{key}]{difference(expected.get(key), found.get(key))}"
+    return f" is {found!r:.200}, not {expected!r:.200}"
+
+
 def compare(trial, where, expected, found):
-    different = [part for part in expected if expected[part] != found[part]]
+    different = [f"{part}{difference(expected[part], found[part])}"
+                 for part in expected if expected[part] != found[part]]
     summary = (f"{len(found['keys'][-1])} keys, {len(found['events'])} events, {len(found['leases'])} leases, "
                f"{len(found['users'])} users")
     trial.check(f"{where} has the same content", not different, ", ".join(different) or summary)
