@@ -1,5 +1,6 @@
 //! The space of a file system, and the reserve that fits it.
 
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -38,11 +39,26 @@ impl Volume {
         (self.total_bytes / RESERVE_PARTS).min(Self::RESERVE_BYTES_MAX)
     }
 
+    /// As [`of`](Self::of), without the cost of looking up a path.
+    #[cfg(unix)]
+    pub(crate) fn of_open(file: &File) -> io::Result<Self> {
+        Ok(Self::of_status(&rustix::fs::fstatvfs(file)?))
+    }
+
     #[cfg(unix)]
     fn read(path: &Path) -> io::Result<Self> {
-        let status = rustix::fs::statvfs(path)?;
+        Ok(Self::of_status(&rustix::fs::statvfs(path)?))
+    }
+
+    #[cfg(unix)]
+    fn of_status(status: &rustix::fs::StatVfs) -> Self {
         let bytes = |blocks: u64| blocks.saturating_mul(status.f_frsize);
-        Ok(Self { total_bytes: bytes(status.f_blocks), free_bytes: bytes(status.f_bavail) })
+        Self { total_bytes: bytes(status.f_blocks), free_bytes: bytes(status.f_bavail) }
+    }
+
+    #[cfg(not(unix))]
+    pub(crate) fn of_open(_: &File) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     #[cfg(not(unix))]

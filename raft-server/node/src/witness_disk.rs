@@ -1,6 +1,7 @@
 //! Keeps the log of a witness within its disk, on the thread that writes the log. A host of many groups does that for all of
 //! its members at once.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -78,11 +79,12 @@ impl WitnessDisk {
     /// Comes before each change of the store, however small: another program may have filled the disk since the last one.
     pub(crate) fn prepare(&mut self) {
         let is_due = self.room.is_sample_due.swap(false, Ordering::Relaxed);
-        self.sample_log();
-        // Far above the reserve, the regular samples are enough: reading a disk is a notable part of a small write.
-        let is_ample = self.of_log.is_some() && self.free_bytes / 2 > self.budget.reserve_bytes;
+        self.free_bytes = self.measure();
+        // Far above the reserve, the regular samples do the rest: each system call is a notable part of a small write.
+        let reserve_bytes = self.budget.reserve_bytes.max(2 * RESERVE_FILE_BYTES);
+        let is_ample = self.of_log.is_some() && self.free_bytes / 2 > reserve_bytes;
         if is_due || self.is_low || !is_ample {
-            self.sample_budget();
+            self.sample();
         }
     }
 
@@ -109,11 +111,6 @@ impl WitnessDisk {
     }
 
     fn sample(&mut self) {
-        self.sample_log();
-        self.sample_budget();
-    }
-
-    fn sample_log(&mut self) {
         let (free_bytes, held_bytes) = (self.measure(), self.file.held_bytes());
         self.free_bytes = free_bytes;
         if held_bytes > 0 && free_bytes < RESERVE_FILE_BYTES / 2 {
@@ -125,9 +122,6 @@ impl WitnessDisk {
             // Commands must not take the space that the file has freed.
             self.free_bytes = free_bytes.saturating_sub(self.file.bytes());
         }
-    }
-
-    fn sample_budget(&mut self) {
         self.is_low = self.budget.sample(self.is_low).is_some_and(|(_, is_low)| is_low);
     }
 
@@ -148,7 +142,7 @@ impl WitnessDisk {
 }
 
 fn budget_of(directory: &Path) -> Option<DiskBudget> {
-    let (reserve_bytes, directory) =
-        (Volume::of(directory).ok()?.reserve_bytes(), directory.to_owned());
-    Some(DiskBudget::new(reserve_bytes, move || Ok(Volume::of(&directory)?.free_bytes)))
+    let directory = directory.ancestors().find_map(|it| File::open(it).ok())?;
+    let reserve_bytes = Volume::of_open(&directory).ok()?.reserve_bytes();
+    Some(DiskBudget::new(reserve_bytes, move || Ok(Volume::of_open(&directory)?.free_bytes)))
 }
