@@ -55,6 +55,16 @@ fn port_in_use_is_reported_before_the_nodes_start() {
     assert!(dev.code != Some(0) && dev.stderr.contains("another `raft-server dev`"), "{dev:?}");
 }
 
+/// The demo waits for a restarted node in the same way.
+#[test]
+fn node_that_exits_is_reported_with_the_end_of_its_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let dev = || finish(program(&["dev", "--nodes", "1", "--exit", "--dir"]).arg(directory.path()));
+    dev().success();
+    std::fs::write(directory.path().join("node-1.toml"), "misspelt = 1").unwrap();
+    dev().expect(1, &["node 1 has ended", "misspelt"]);
+}
+
 /// `make demo` runs these flags where there is no terminal.
 #[test]
 fn demo_exits_by_itself_with_success() {

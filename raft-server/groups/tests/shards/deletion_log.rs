@@ -21,9 +21,19 @@ thread_local! {
 /// It is global, because a call site that another test has reached first could stay disabled for a local subscriber.
 struct OfShards;
 
+/// Begins to keep what the shards log. Tests may share a process.
+pub(super) fn keep_lines() {
+    let _ = tracing::subscriber::set_global_default(OfShards);
+}
+
+/// Whether a task on this thread has logged these words since [`keep_lines`].
+pub(super) fn is_logged(words: &str) -> bool {
+    LINES.with_borrow(|lines| lines.iter().any(|it| it.contains(words)))
+}
+
 #[tokio::test(start_paused = true)]
 async fn each_deletion_is_logged_once_with_its_history_and_its_proof() {
-    tracing::subscriber::set_global_default(OfShards).unwrap();
+    keep_lines();
     let mut site = Site::new(3).await;
     site.found(LEFT, KeyRange::default(), &[1, 2, 3]).await;
     site.split(1, LEFT, b"m", RIGHT).await;

@@ -10,6 +10,7 @@ use raft_server_node::typed::encode;
 use raft_storage::{FileSnapshotStores, MemLogStore, new_identity};
 use raft_transport_mem::Hub;
 
+use super::deletion_log::{is_logged, keep_lines};
 use super::world::{LEFT, RIGHT, Words, World};
 use crate::cluster::{CLUSTER, PATIENCE, until, voters};
 use crate::machine::{Gate, HELD, HOLDS_ONCE, Text};
@@ -18,6 +19,7 @@ const WORD: &[u8] = b"word on the right";
 
 #[tokio::test]
 async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_child() {
+    keep_lines();
     let (world, gate) = (World::new().await, Gate::default());
     let [first, second] = [1, 2].map(|node| world.member(node, LEFT));
     first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
@@ -43,7 +45,12 @@ async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_
         let proof = first.history_now().removal.unwrap();
         let refused = world.host(1).destroy_removed(LEFT, proof).await;
         assert!(matches!(refused, Err(GroupError::Busy(_))), "{refused:?}");
+        let is_deleted = || world.host(1).group(LEFT).is_none();
+        until("its host decides", || is_logged("it has yet to apply the split") || is_deleted())
+            .await;
+        let was_deleted = is_deleted();
         gate.set_closed(false);
+        assert!(!was_deleted, "its host has not waited for the split");
     };
     tokio::select! {
         () = operator => {}
