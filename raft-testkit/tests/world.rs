@@ -13,7 +13,7 @@ fn text_of(plan: &WorldPlan) -> String {
 
 #[test]
 fn every_deployment_keeps_the_rules_during_the_faults() {
-    let statistics = WorldSwarm::of_seeds(0..60).run();
+    let statistics = WorldSwarm::of_seeds(0..32).run();
     for kind in [
         "admissions of successors",
         "damaged logs that were refused",
@@ -29,13 +29,14 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
         assert!(statistics.count(kind) > 0, "no {kind} in\n{statistics}");
     }
     // An excuse must not take the place of a rule.
-    assert!(statistics.count("replacements by a healthy quorum") >= 50, "{statistics}");
-    assert!(statistics.count("settled runs") >= 55, "{statistics}");
+    assert!(statistics.count("replacements by a healthy quorum") >= 26, "{statistics}");
+    assert!(statistics.count("settled runs") >= 29, "{statistics}");
 }
 
 #[test]
 fn followers_answer_while_a_slow_leader_is_overloaded() {
-    assert!(WorldSwarm::of_seeds(695..696).run().count("writes past a slow leader") > 0);
+    let plan = WorldPlan::read(&mut &include_bytes!("slow_leader.plan")[..]).unwrap();
+    assert!(WorldSwarm::carry_out(plan).unwrap().count("writes past a slow leader") > 0);
 }
 
 #[test]

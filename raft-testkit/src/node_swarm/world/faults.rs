@@ -125,6 +125,7 @@ async fn cause(world: &World, step: &Step) -> Option<()> {
             world.machines.damage_snapshots(&world.member(node, step.key)?, damage).await;
         }
         Kind::CrashInMerge => crash_in_merge(world, node, time).await?,
+        Kind::DamagedCheckpoint => damage_any_checkpoint(world, step, prng).await?,
         _ => lose_data(world, step, prng)?,
     }
     Some(())
@@ -174,6 +175,18 @@ fn lose_data(world: &World, step: &Step, prng: &mut Prng) -> Option<()> {
 fn stop_for_damage(world: &World, step: &Step) {
     world.stop(step.node, Duration::from_millis(step.millis));
     world.installation(step.node, |it| (it.was_damaged, it.is_suspect) = (true, true));
+}
+
+/// With one or two voters, a member that a quorum can do without may exist only during a move.
+async fn damage_any_checkpoint(world: &World, step: &Step, prng: &mut Prng) -> Option<()> {
+    for _ in 0..1_000 {
+        let mut machines = std::iter::once(step.node).chain(world.machines.ids());
+        if machines.any(|node| lose_data(world, &Step { node, ..*step }, prng).is_some()) {
+            return Some(());
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    None
 }
 
 /// A merge lasts only a moment.

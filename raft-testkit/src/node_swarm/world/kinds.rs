@@ -140,7 +140,7 @@ impl Kind {
     pub(super) const fn weight(self) -> usize {
         match self {
             Self::Merge => 5,
-            Self::Crash | Self::CrashInMerge | Self::EarlierDisk => 4,
+            Self::Crash | Self::CrashInMerge | Self::EarlierDisk | Self::DamagedCheckpoint => 4,
             Self::Split | Self::Isolate => 3,
             Self::Abort | Self::Move | Self::Network => 2,
             _ => 1,
