@@ -281,6 +281,7 @@ swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS se
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --cores --seeds 1000000..$$((1000000 + $(SEEDS)))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 1000000..$$((1000000 + $(SEEDS) / 10))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --world --seeds 0..$(SEEDS) $$([ $(SEEDS) -lt 2000 ] || echo --pairs)
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))

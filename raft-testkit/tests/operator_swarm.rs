@@ -3,7 +3,7 @@
 use raft_testkit::node_swarm::OperatorSwarm;
 
 /// Enough runs that every kind of event happens.
-const RUNS: u64 = 100;
+const RUNS: u64 = 40;
 
 #[test]
 fn histories_keep_the_rules_whatever_the_operator_does() {

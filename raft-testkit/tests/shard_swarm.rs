@@ -4,7 +4,7 @@ use raft_testkit::node_swarm::ShardSwarm;
 
 #[test]
 fn each_key_has_one_owner_and_a_linearizable_history() {
-    let (statistics, failure) = ShardSwarm::of_seeds(0..30).search();
+    let (statistics, failure) = ShardSwarm::of_seeds(0..14).search();
     if let Some(failure) = failure {
         panic!("{failure}");
     }

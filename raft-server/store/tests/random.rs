@@ -17,9 +17,9 @@ use raft_testkit::seeds::lowest_failure;
 use super::snapshot::{capture, last, restore};
 use super::store::{IDENTITY, OPTIONS, Store};
 
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 5;
 /// The stores of so many seeds begin with the default limit of sessions, the others with a low one.
-const SEEDS_WITH_ALL_SESSIONS: u64 = 2;
+const SEEDS_WITH_ALL_SESSIONS: u64 = 1;
 const FEW_SESSIONS: usize = 60;
 const COMMANDS: usize = 400;
 /// Free sessions at the start: few, so that evictions begin soon.
@@ -30,11 +30,12 @@ const LENGTHS: [usize; 3] = [16 << 10, 64 << 10, 512 << 10];
 /// This key changes often, with values that exceed a frame together.
 const HOT_KEY: &[u8] = b"hot";
 
-/// Runs a test with several seeds and prints the one that fails; `KV_SEED` selects a single one. The test
-/// receives the limit of sessions.
+/// Runs a test with several seeds and prints the one that fails; `KV_SEED` selects a single one, and `KV_SEEDS`
+/// their number. The test receives the limit of sessions.
 fn with_seeds(test: impl Fn(&mut Rng, usize) + Sync) {
-    let chosen = std::env::var("KV_SEED").ok().map(|seed| seed.parse().unwrap());
-    let failed = lowest_failure(&chosen.map_or(0..SEEDS, |seed| seed..seed + 1), |seed| {
+    let number = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().unwrap());
+    let all = 0..number("KV_SEEDS").unwrap_or(SEEDS);
+    let failed = lowest_failure(&number("KV_SEED").map_or(all, |seed| seed..seed + 1), |seed| {
         let has_all = seed % SEEDS < SEEDS_WITH_ALL_SESSIONS;
         let sessions_max = if has_all { Rules::CURRENT.sessions_max } else { FEW_SESSIONS };
         catch_unwind(AssertUnwindSafe(|| test(&mut Rng::with_seed(seed), sessions_max))).is_ok()

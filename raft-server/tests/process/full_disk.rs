@@ -1,7 +1,7 @@
 //! Nodes whose disks become full: processes on small file systems.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -35,6 +35,16 @@ pub(super) fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path))
     }
 }
 
+/// Without optimisation, a copy from `io::repeat` takes ten times as long.
+pub(super) fn write_zeros(file: &mut File, bytes: u64) -> io::Result<()> {
+    const BLOCK_BYTES: usize = 1 << 20;
+    let zeros = vec![0; BLOCK_BYTES];
+    (0..bytes).step_by(BLOCK_BYTES).try_for_each(|at| {
+        let left = usize::try_from(bytes - at).unwrap_or(BLOCK_BYTES);
+        file.write_all(&zeros[..left.min(BLOCK_BYTES)])
+    })
+}
+
 /// A file that fills a file system.
 struct Ballast(PathBuf);
 
@@ -49,8 +59,8 @@ impl Ballast {
                 continue;
             };
             let mut file = File::create(&path).unwrap();
-            match std::io::copy(&mut std::io::repeat(0).take(bytes), &mut file) {
-                Ok(_) => return Self(path),
+            match write_zeros(&mut file, bytes) {
+                Ok(()) => return Self(path),
                 Err(error) if error.kind() == ErrorKind::StorageFull => {
                     fs::remove_file(&path).unwrap();
                 }
@@ -65,8 +75,8 @@ impl Ballast {
         let status = rustix::fs::statvfs(&self.0).unwrap();
         let more = (status.f_bavail * status.f_frsize).saturating_sub(free_bytes);
         let mut file = File::options().append(true).open(&self.0).unwrap();
-        match std::io::copy(&mut std::io::repeat(0).take(more), &mut file) {
-            Ok(_) => {}
+        match write_zeros(&mut file, more) {
+            Ok(()) => {}
             // RocksDB allocates at the same time.
             Err(error) if error.kind() == ErrorKind::StorageFull => {
                 file.set_len(file.metadata().unwrap().len() / 2).unwrap();

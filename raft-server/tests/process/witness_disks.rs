@@ -40,7 +40,7 @@ fn on_small_disk(test: &str, run: impl FnOnce(&Path)) {
 fn fill(disk: &Path) -> PathBuf {
     let path = disk.join("ballast");
     let mut file = File::options().create(true).append(true).open(&path).unwrap();
-    std::io::copy(&mut std::io::repeat(0), &mut file).unwrap_err();
+    super::full_disk::write_zeros(&mut file, u64::MAX).unwrap_err();
     path
 }
 

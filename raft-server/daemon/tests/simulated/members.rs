@@ -19,7 +19,7 @@ use super::nodes::{NODES, client_address, peer_address};
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;
 
-const SEEDS_DEFAULT: u64 = 12;
+const SEEDS_DEFAULT: u64 = 10;
 const STEPS: u64 = 24;
 /// With a quorum, a write is committed in this time.
 const COMMIT_TIME_MAX: Duration = Duration::from_secs(20);

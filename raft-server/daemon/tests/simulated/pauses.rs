@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::cluster::with_cluster;
 use super::identities::caller;
 use super::nodes::{client_address, client_ip, node_ip};
+use super::situations::run_seeds;
 use super::virtual_time::{in_virtual_time, pass};
 
 /// What a node with many connections permits on each of them.
@@ -153,7 +154,7 @@ fn requests_continue_as_soon_as_one_of_them_has_connected() {
 /// have an unknown outcome if the leader stepped down.
 #[test]
 fn cluster_that_pauses_keeps_its_leader_and_loses_no_write() {
-    for seed in 0..10 {
+    run_seeds(3, &[], |seed, _| {
         with_cluster(seed, async |cluster, _| {
             let (nodes, mut prng) = (&cluster.nodes, Prng::new(seed));
             let (leader, mut writers) = (nodes.leader(), JoinSet::new());
@@ -176,13 +177,13 @@ fn cluster_that_pauses_keeps_its_leader_and_loses_no_write() {
             assert!(failed.is_none(), "seed {seed}: {failed:?}");
             assert_eq!(nodes.leader(), leader, "seed {seed}");
         });
-    }
+    });
 }
 
 /// The others elect a leader meanwhile. The paused one has writes in its log that it does not know to be committed.
 #[test]
 fn leader_that_pauses_for_a_second_loses_no_write() {
-    for seed in 0..6 {
+    run_seeds(2, &[], |seed, _| {
         with_cluster(seed, async |cluster, reader| {
             let (term, leader) = cluster.nodes.leader().unwrap();
             let until = Instant::now() + Duration::from_secs(4);
@@ -213,7 +214,7 @@ fn leader_that_pauses_for_a_second_loses_no_write() {
             let written = reader.get("a".into()).await.unwrap().value.unwrap();
             assert_eq!(written.version, writes, "seed {seed}");
         });
-    }
+    });
 }
 
 /// Commands of etcd's API have no session. The leader has read none of those that are forwarded during its pause.

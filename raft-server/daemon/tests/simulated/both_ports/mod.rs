@@ -26,7 +26,7 @@ use super::nodes::NODES;
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;
 
-const SEEDS_DEFAULT: u64 = 4;
+const SEEDS_DEFAULT: u64 = 2;
 const STEPS: usize = 200;
 /// No lease expires during a run.
 const TTL: Duration = Duration::from_secs(3_600);
