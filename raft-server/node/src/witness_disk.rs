@@ -48,6 +48,8 @@ pub(crate) struct WitnessDisk {
     /// Decides what fits. `None` for a log in memory.
     of_log: Option<DiskBudget>,
     file: ReserveFile,
+    /// As of the last sample.
+    lacks_file: bool,
     free_bytes: u64,
     is_low: bool,
 }
@@ -67,6 +69,7 @@ impl WitnessDisk {
             budget,
             of_log: of_directory.or_else(|| chosen.filter(|_| !store.never_blocks())),
             file: directory.map(|it| ReserveFile::new(&it, RESERVE_FILE_BYTES)).unwrap_or_default(),
+            lacks_file: true,
             free_bytes: 0,
             is_low: false,
         };
@@ -83,7 +86,7 @@ impl WitnessDisk {
         // Far above the reserve, the regular samples do the rest: each system call is a notable part of a small write.
         let reserve_bytes = self.budget.reserve_bytes.max(2 * RESERVE_FILE_BYTES);
         let is_ample = self.of_log.is_some() && self.free_bytes / 2 > reserve_bytes;
-        if is_due || self.is_low || !is_ample {
+        if is_due || self.is_low || self.lacks_file || !is_ample {
             self.sample();
         }
     }
@@ -122,6 +125,7 @@ impl WitnessDisk {
             // Commands must not take the space that the file has freed.
             self.free_bytes = free_bytes.saturating_sub(self.file.bytes());
         }
+        self.lacks_file = self.file.held_bytes() < self.file.bytes();
         self.is_low = self.budget.sample(self.is_low).is_some_and(|(_, is_low)| is_low);
     }
 
@@ -142,7 +146,41 @@ impl WitnessDisk {
 }
 
 fn budget_of(directory: &Path) -> Option<DiskBudget> {
-    let directory = directory.ancestors().find_map(|it| File::open(it).ok())?;
-    let reserve_bytes = Volume::of_open(&directory).ok()?.reserve_bytes();
-    Some(DiskBudget::new(reserve_bytes, move || Ok(Volume::of_open(&directory)?.free_bytes)))
+    // A process that has no descriptor left still knows its disk.
+    let (open, path) = (File::open(directory).ok(), directory.to_owned());
+    let volume = move || open.as_ref().map_or_else(|| Volume::of(&path), Volume::of_open);
+    Some(DiskBudget::new(volume().ok()?.reserve_bytes(), move || Ok(volume()?.free_bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserve_file_returns_with_the_first_write_after_the_space() {
+        let (directory, free_bytes) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(0)));
+        let measured = Arc::clone(&free_bytes);
+        let budget = DiskBudget::new(0, move || Ok(measured.load(Ordering::Relaxed)));
+        let mut disk = WitnessDisk {
+            room: Arc::default(),
+            of_log: Some(budget.clone()),
+            budget,
+            file: ReserveFile::new(directory.path(), RESERVE_FILE_BYTES),
+            lacks_file: true,
+            free_bytes: 0,
+            is_low: false,
+        };
+        let held = [1 << 30, 0, 1 << 30].map(|bytes| {
+            free_bytes.store(bytes, Ordering::Relaxed);
+            disk.prepare();
+            disk.file.held_bytes()
+        });
+        assert_eq!(held, [RESERVE_FILE_BYTES, 0, RESERVE_FILE_BYTES]);
+    }
+
+    #[test]
+    fn disk_of_a_directory_that_cannot_be_opened_is_measured() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(budget_of(&directory.path().join("missing")).unwrap().free_bytes().unwrap() > 0);
+    }
 }
