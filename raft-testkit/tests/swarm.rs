@@ -27,8 +27,8 @@ fn seeds_with_witnesses_keep_the_rules_and_converge() {
 /// With the same number of inputs to nodes: whole runs against fewer runs and copies of them.
 #[test]
 fn steered_schedules_reach_more_situations() {
-    let unsteered = Swarm::of_seeds(10_000..11_080).steer(0);
-    let steered = Swarm::of_seeds(10_000..10_165).steer(2);
+    let unsteered = Swarm::of_seeds(10_000..11_600).steer(0);
+    let steered = Swarm::of_seeds(10_000..10_425).steer(2);
     for search in [&unsteered, &steered] {
         assert_eq!(search.failure, None);
         let (runs, events) = (search.statistics.runs, search.statistics.events);
