@@ -68,6 +68,19 @@ async fn leader_is_needed_while_its_followers_do_not_reach_each_other() {
     expect(&site, &[1, 3], 2, Yes, "").await;
 }
 
+/// For an election timeout the leader does not miss the responses of node 3, which still hears it.
+#[tokio::test(start_paused = true)]
+async fn link_that_has_just_failed_in_one_direction_counts_as_failed() {
+    for (from, to, node) in [(3, 1, 2), (1, 3, 2), (3, 2, 1), (2, 3, 1)] {
+        for asker in 1..=3 {
+            let site = led_site(&[1, 2, 3], None).await;
+            site.hub.cut_one_way(NodeId(from), NodeId(to));
+            let verdict = site.nodes[&asker].may_stop(NodeId(node)).await;
+            assert!(!verdict.is_yes(), "from {from} to {to}, at {asker}: {verdict}");
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn leader_that_is_cut_off_cannot_tell_and_neither_can_a_cluster_without_one() {
     let mut site = led_site(&[1, 2, 3], None).await;

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_core::ports::NotSent;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::node_handle::NodeHandle;
 use crate::diagnosis;
 use crate::mailbox::{HostMessage, LeaderRequest};
-use crate::observation::stop_evidence::StopEvidence;
+use crate::observation::stop_evidence::{MemberEvidence, StopEvidence};
 use crate::observation::stop_verdict::{StopAnswer, StopVerdict};
 
 /// The time in which a member must respond.
@@ -45,7 +46,7 @@ impl NodeHandle {
             .flat_map(|it| it.voters.iter().chain(&it.outgoing).copied());
         let others: BTreeSet<_> =
             voters.chain(published.raft.leader).filter(|&it| it != own).collect();
-        let mut evidence = self.inquire(&others, None, RESPONSE_TIME_MAX).await;
+        let mut evidence = self.inquire(&others, RESPONSE_TIME_MAX).await;
         evidence.members.insert(own, diagnosis::evidence(shared, &published));
         let mut verdict = self.judge_with_links(&mut evidence, node).await;
         verdict.has_earlier_release =
@@ -53,22 +54,16 @@ impl NodeHandle {
         verdict
     }
 
-    /// Asks these members for their evidence, directly or through another member.
+    /// Asks these members for their evidence.
     pub(super) async fn inquire(
         &self,
         members: &BTreeSet<NodeId>,
-        through: Option<NodeId>,
         time_max: Duration,
     ) -> StopEvidence {
-        let (services, identity) = (&self.shared().service_messages, self.identity());
         let (mut evidence, mut responses) = (StopEvidence::default(), Vec::new());
-        let (term, incarnation) = (self.leadership().term, identity.incarnation);
         for &member in members {
-            let Some((id, response)) = services.inquiries.begin(member) else { continue };
-            let request = LeaderRequest::Evidence { of: member, for_node: identity.node };
-            let message = HostMessage::Request { id, term, incarnation, request };
-            match services.send_message(through.unwrap_or(member), &message) {
-                Ok(()) => responses.push((member, response)),
+            match self.send_inquiry(member, member) {
+                Ok(response) => responses.push((member, response)),
                 Err(NotSent::Unsupported) => {
                     evidence.unknown.insert(member, EARLIER_RELEASE.to_owned());
                 }
@@ -88,7 +83,7 @@ impl NodeHandle {
     }
 
     /// Followers exchange nothing, so a transport notices late or never that the link between two has failed. A yes
-    /// therefore needs requests that have passed through the member that would lead.
+    /// therefore needs requests that have passed each link of the member that would lead.
     async fn judge_with_links(&self, evidence: &mut StopEvidence, node: NodeId) -> StopVerdict {
         let own = self.identity().node;
         let mut checked = BTreeSet::from([own]);
@@ -98,10 +93,40 @@ impl NodeHandle {
             // The response of `next` has shown its link to this node.
             let is_open = |it: &NodeId| ![own, next, node].contains(it);
             let open: BTreeSet<_> = evidence.members.keys().copied().filter(is_open).collect();
-            let reached = self.inquire(&open, Some(next), RESPONSE_TIME_MAX).await.members;
+            let failed = self.failed_links(next, &open).await;
             if let Some(said) = evidence.members.get_mut(&next) {
-                said.unconnected.extend(open.iter().filter(|it| !reached.contains_key(it)));
+                said.unconnected.extend(failed);
             }
         }
+    }
+
+    /// The members whose link with `next` loses a request. A relayed request is answered directly, so each direction needs one.
+    async fn failed_links(&self, next: NodeId, members: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        let both_ways =
+            |&it: &NodeId| [(it, self.send_inquiry(it, next)), (it, self.send_inquiry(next, it))];
+        let responses = Vec::from_iter(members.iter().flat_map(both_ways));
+        let (deadline, mut failed) = (Instant::now() + RESPONSE_TIME_MAX, BTreeSet::new());
+        for (member, response) in responses {
+            let has_passed = match response {
+                Ok(response) => matches!(timeout_at(deadline, response).await, Ok(Ok(Some(_)))),
+                Err(_) => false,
+            };
+            failed.extend((!has_passed).then_some(member));
+        }
+        failed
+    }
+
+    /// Sends `to` a request for the evidence of `of`. It relays one that is about another member.
+    fn send_inquiry(
+        &self,
+        of: NodeId,
+        to: NodeId,
+    ) -> Result<oneshot::Receiver<Option<MemberEvidence>>, NotSent> {
+        let (services, identity) = (&self.shared().service_messages, self.identity());
+        let (id, response) = services.inquiries.begin(of).ok_or(NotSent::Unreachable)?;
+        let (term, incarnation) = (self.leadership().term, identity.incarnation);
+        let request = LeaderRequest::Evidence { of, for_node: identity.node };
+        services.send_message(to, &HostMessage::Request { id, term, incarnation, request })?;
+        Ok(response)
     }
 }
