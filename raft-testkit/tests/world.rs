@@ -39,6 +39,13 @@ fn followers_answer_while_a_slow_leader_is_overloaded() {
     assert!(WorldSwarm::carry_out(plan).unwrap().count("writes past a slow leader") > 0);
 }
 
+/// The leader changes after the successor has caught up, and the new one has not heard from it.
+#[test]
+fn decommission_gives_no_vote_to_a_successor_that_is_not_pinned() {
+    let plan = WorldPlan::read(&mut &include_bytes!("unpinned_successor.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 #[test]
 fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();

@@ -78,7 +78,9 @@ impl Replacement {
             let reached = position_of(parts, group, raft, to.node);
             let committed = raft.commit_index_seen.max(raft.membership_version);
             let time_max = parts.settings.election_timeout_min;
-            if !self.has_caught_up(to.node, reached, committed, time_max) {
+            // A new leader may not have met the successor, and would give the vote to any disk with its id.
+            let is_pinned = raft.membership.incarnation(to.node).is_some();
+            if !(self.has_caught_up(to.node, reached, committed, time_max) && is_pinned) {
                 return Next::Probe(to.node);
             }
         }
