@@ -58,6 +58,14 @@ class Client:
         return int(self.call("kv/range", key=encode("-"))["header"]["revision"])
 
     def events(self, first, last):
+        # etcd starts a watch before it notes that the watch wants `prev_kv`, so its first events may lack it.
+        for _ in range(3 if self.address == ETCD else 1):
+            events = self.watch(first, last)
+            if all("prev_kv" in it or it["kv"].get("version") == "1" for it in events):
+                break
+        return events
+
+    def watch(self, first, last):
         events = []
         with self.send("watch", {"create_request": {**ALL_KEYS, "start_revision": first, "prev_kv": True}}) as lines:
             while not events or int(events[-1]["kv"]["mod_revision"]) < last:

@@ -142,11 +142,13 @@ def align_errors(txn, expected, found):
         found.update(expected)
 
 
-def align_events(compacted, expected, found):
+def align_events(compacted, expected, found, unfiltered):
     """Returns `found` without the events that etcd has lost: those of keys deleted at the compact revision."""
-    oldest = [item for item in found if "kv" in item and int(item["kv"]["mod_revision"]) == compacted]
-    deleted = {event["kv"]["key"] for event in oldest if event.get("type") == "DELETE"}
-    lost = [event for event in oldest if event["kv"]["key"] in deleted and event not in expected]
+    def oldest(items):
+        return [item for item in items if "kv" in item and int(item["kv"]["mod_revision"]) == compacted]
+
+    deleted = {event["kv"]["key"] for event in oldest(unfiltered) if event.get("type") == "DELETE"}
+    lost = [event for event in oldest(found) if event["kv"]["key"] in deleted and event not in expected]
     if lost:
         uses["compacted-deletion"] += 1
     return [item for item in found if item not in lost]

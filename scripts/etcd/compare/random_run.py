@@ -100,7 +100,9 @@ class RandomRun:
             expected = history(self.etcd, request, last)
         self.outcomes["watch: " + ("ok" if "kv" in expected[-1] else "canceled")] += 1
         self.events += sum("kv" in item for item in expected)
-        found = permitted.align_events(self.generator.compacted, expected, found)
+        # A filter may hide the deletion after which etcd has dropped a put of the same revision.
+        unfiltered = found if expected == found else history(member, {**request, "filters": []}, last)
+        found = permitted.align_events(self.generator.compacted, expected, found, unfiltered)
         if expected != found:
             pairs = enumerate(itertools.zip_longest(expected, found))
             first = next(index for index, (theirs, ours) in pairs if theirs != ours)
