@@ -17,10 +17,10 @@ fn groups_keep_the_rules_whatever_fails() {
 #[test]
 fn equal_seeds_have_equal_runs() {
     let swarm = GroupSwarm::of_seeds(0..2);
-    let digests = || [0, 1].map(|seed| swarm.digest(seed));
-    let first = digests();
-    assert_eq!(first, digests());
-    assert_ne!(first[0], first[1]);
+    for seed in 0..4 {
+        assert_eq!(swarm.digest(seed), swarm.digest(seed), "seed {seed}");
+    }
+    assert_ne!(swarm.digest(0), swarm.digest(1));
 }
 
 /// A host whose disk is full stops, and starts again and again, until it has space.

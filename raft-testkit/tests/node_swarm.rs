@@ -26,11 +26,11 @@ fn paused_node_owes_no_response_however_long_the_pause() {
 
 #[test]
 fn equal_seeds_have_equal_runs() {
-    let swarm = NodeSwarm::of_seeds(0..4);
-    let digests = || [0, 1, 2, 3].map(|seed| swarm.digest(seed));
-    let first = digests();
-    assert_eq!(first, digests());
-    assert_ne!(first[0], first[1]);
+    let swarm = NodeSwarm::of_seeds(0..10);
+    for seed in 0..10 {
+        assert_eq!(swarm.digest(seed), swarm.digest(seed), "seed {seed}");
+    }
+    assert_ne!(swarm.digest(0), swarm.digest(1));
 }
 
 /// A plan without faults other than these lines.

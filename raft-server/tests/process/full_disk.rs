@@ -35,7 +35,7 @@ pub(super) fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path))
     }
 }
 
-/// Without optimisation, a copy from `io::repeat` takes ten times as long.
+/// Without optimisation, a copy from `io::repeat` is slow.
 pub(super) fn write_zeros(file: &mut File, bytes: u64) -> io::Result<()> {
     const BLOCK_BYTES: usize = 1 << 20;
     let zeros = vec![0; BLOCK_BYTES];

@@ -158,9 +158,12 @@ fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
 #[cfg(target_os = "linux")]
 fn equal_seeds_have_equal_runs() {
     let processes = Processes::new();
-    let cases = [Case::of_seed(1), Case { has_services: true, ..Case::of_seed(30) }];
-    let digests = || cases.each_ref().map(|case| processes.run(case).digest);
-    let first = digests();
-    assert_eq!(first, digests());
-    assert_ne!(first[0], first[1]);
+    let digest = |seed| processes.run(&Case::of_seed(seed)).digest;
+    let first = digest(1);
+    assert_eq!(first, digest(1));
+    assert_ne!(first, digest(2));
+    for seed in [2, 30] {
+        let digest = || processes.run(&Case { has_services: true, ..Case::of_seed(seed) }).digest;
+        assert_eq!(digest(), digest(), "seed {seed}, with watches and leases");
+    }
 }
