@@ -9,10 +9,11 @@ use raft_core::ports::{BootstrapFingerprint, Inbox};
 use raft_core::{GroupId, Message, NodeId};
 use raft_server_groups::{GroupHost, HostReport, Start};
 use raft_server_node::{ProblemKind, StopAnswer, StopVerdict};
+use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 
 use crate::cluster::{PATIENCE, builder, create, member, three_hosts, until, voters, write};
-use crate::machine::Text;
+use crate::machine::{Gate, GatedLog, Text};
 
 async fn until_report(host: &GroupHost, holds: impl Fn(&HostReport) -> bool) -> HostReport {
     let (began, mut polls) =
@@ -74,6 +75,27 @@ async fn sleeping_groups_need_their_host_while_another_is_cut_off() {
         until_report(host, |report| report.members().all(|it| it.problems.is_empty())).await;
         until_yes(host).await;
     }
+}
+
+#[tokio::test]
+async fn sleeping_groups_need_their_host_while_the_disk_of_another_hangs() {
+    let (hub, gate) = (Hub::new(), Gate::default());
+    let mut hosts = Vec::new();
+    for node in 1..=3 {
+        let log =
+            GatedLog(MemLogStore::new(), if node == 3 { gate.clone() } else { Gate::default() });
+        let host = builder(&hub, node).sleep_after(Duration::from_millis(50)).store(log);
+        hosts.push(host.start().await.unwrap());
+    }
+    create(&hosts, 0..4).await;
+    until_yes(&hosts[0]).await;
+    until("all sleep", || hosts.iter().all(|it| it.status().asleep == 4)).await;
+    until_yes(&hosts[0]).await;
+    gate.set_closed(true);
+    let verdict = hosts[0].may_stop().await;
+    gate.set_closed(false);
+    assert!(!verdict.is_yes(), "{verdict}");
+    until_yes(&hosts[0]).await;
 }
 
 #[tokio::test]

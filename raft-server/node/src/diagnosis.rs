@@ -85,6 +85,7 @@ pub(crate) fn evidence(shared: &Shared, status: &PublishedStatus) -> MemberEvide
         unfitness: unfit.map(|it| it.text).or_else(|| leaves.then(|| Health::Leaving.to_string())),
         unconnected: unconnected.collect(),
         leading: (status.raft.role == RoleKind::Leader).then(|| leader_evidence(status, vitals)),
+        writes: shared.counters.persists.get(),
     }
 }
 

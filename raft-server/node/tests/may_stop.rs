@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use raft_core::{MembershipChange, NodeId, Priority};
 use raft_server_node::StopAnswer::{self, CannotTell, No, Yes};
 use raft_server_node::{HostFinding, HostInsight, StopVerdict};
@@ -193,6 +194,36 @@ fn voter_whose_log_lags_or_whose_state_machine_hangs_does_not_count() {
     );
 }
 
+#[test]
+fn voter_whose_disk_hangs_in_an_idle_cluster_does_not_count() {
+    for (hanging, node, asker) in [(3, 2, 1), (3, 1, 3), (1, 2, 3), (1, 3, 1)] {
+        let (mut c, _) = led(nodes(3));
+        write_all(&mut c, ["a"]);
+        c.run_for(LONG);
+        let (asked, last) = (c.node_handle(asker), c.status(1).last_log);
+        c.disk_by_hand(hanging);
+        let verdict = c.block_on(asked.may_stop(NodeId(node)));
+        let reason = format!("node {hanging}: its disk completes no write");
+        assert!(verdict.answer == No && verdict.reason.contains(&reason), "at {asker}: {verdict}");
+        assert!(c.block_on(asked.may_stop(NodeId(hanging))).is_yes());
+        assert_eq!(c.status(1).last_log, last);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn question_costs_each_remaining_voter_one_write_and_problems_cost_none() {
+    let site = led_site(&[1, 2, 3], None).await;
+    let writes = async || {
+        let all = join_all(site.nodes.values().map(|it| it.status())).await;
+        Vec::from_iter(all.iter().map(|it| it.counters.persists))
+    };
+    let before = writes().await;
+    assert_eq!(site.nodes[&2].problems().await, []);
+    expect(&site, &[2], 3, Yes, "").await;
+    sleep(LONG).await;
+    assert_eq!(writes().await, [before[0] + 1, before[1] + 1, before[2]]);
+}
+
 /// Node 3 is down and node 2 persists nothing, so the change stays joint.
 #[test]
 fn joint_membership_needs_a_majority_of_both_sides() {
@@ -213,5 +244,6 @@ fn joint_membership_needs_a_majority_of_both_sides() {
         verdict.answer == No && verdict.reason.contains("node 3 does not respond"),
         "{verdict}"
     );
-    assert_eq!(ask(&mut c, 4).answer, Yes);
+    let verdict = ask(&mut c, 4);
+    assert!(verdict.answer == No && verdict.reason.contains("node 2: its disk"), "{verdict}");
 }

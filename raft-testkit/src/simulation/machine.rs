@@ -79,6 +79,8 @@ struct Pace {
     work_time_min: Duration,
     slow_until: Timestamp,
     hangs_until: Timestamp,
+    /// When the last work that has begun is done.
+    work_ends: Timestamp,
     /// Whether work waits for [`Machine::release`], the work that does, and whether it may continue.
     is_held: bool,
     waiting: Vec<Waker>,
@@ -309,6 +311,14 @@ impl Machine {
         self.state().threads.values().any(|pace| now < pace.hangs_until)
     }
 
+    /// Whether this thread hangs, and completes no earlier work meanwhile.
+    pub(crate) fn completes_nothing(&self, thread: NodeThread) -> bool {
+        let now = self.scheduler.now();
+        self.pace(thread, |pace| {
+            now < pace.hangs_until && !(now..pace.hangs_until).contains(&pace.work_ends)
+        })
+    }
+
     /// All work that this thread begins during `time` takes at least `work_time_min`, also in later processes.
     pub(crate) fn slow_down(&self, thread: NodeThread, work_time_min: Duration, time: Duration) {
         let until = self.scheduler.now().after(time);
@@ -347,7 +357,9 @@ impl Machine {
         let usual = self.scheduler.work_time(thread, millis_max);
         self.pace(thread, |pace| {
             let slow = if now < pace.slow_until { pace.work_time_min } else { Duration::ZERO };
-            usual.max(slow).max(pace.hangs_until.since(now))
+            let time = usual.max(slow).max(pace.hangs_until.since(now));
+            pace.work_ends = now.after(time);
+            time
         })
     }
 

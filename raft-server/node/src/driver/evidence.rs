@@ -6,7 +6,7 @@ use raft_core::Timestamp;
 
 use super::cycle::Driver;
 use crate::diagnosis;
-use crate::mailbox::{Arrivals, HostMessage};
+use crate::mailbox::{Arrivals, HostMessage, Inquiry};
 use crate::observation::health::Health;
 use crate::shared::PublishedStatus;
 
@@ -22,7 +22,7 @@ impl Driver {
     }
 
     /// Responds to the members that have asked for the evidence of this node.
-    pub(super) fn send_evidence(&self, arrivals: &mut Arrivals) {
+    pub(super) fn send_evidence(&mut self, arrivals: &mut Arrivals) {
         if arrivals.inquiries.is_empty() {
             return;
         }
@@ -33,12 +33,30 @@ impl Driver {
             arrivals.inquiries.clear();
             return;
         };
-        for (to, id) in arrivals.inquiries.drain(..) {
+        for Inquiry { id, for_node, write_after } in arrivals.inquiries.drain(..) {
             // A node that shuts down is about to be silent.
-            if self.drain_deadline.is_none() && !arrivals.shutdown {
-                let response = HostMessage::Evidence { id, evidence: Box::new(evidence.clone()) };
-                let _ = self.transport.send_to_host(to, response.encode());
+            if self.drain_deadline.is_some() || arrivals.shutdown {
+                continue;
             }
+            // A node that is unfit has nothing to prove, and a write to a full disk would stop it.
+            if write_after == Some(evidence.writes) && evidence.unfitness.is_none() {
+                self.probe_disk(evidence.writes);
+            }
+            if for_node == self.shared.identity.node {
+                let inquiries = &self.shared.service_messages.inquiries;
+                inquiries.complete(for_node, id, Some(evidence.clone()));
+            } else {
+                let response = HostMessage::Evidence { id, evidence: Box::new(evidence.clone()) };
+                let _ = self.transport.send_to_host(for_node, response.encode());
+            }
+        }
+    }
+
+    /// Writes the hard state again. No further probe begins before a write has ended.
+    fn probe_disk(&mut self, writes: u64) {
+        if self.stored_commit.probed_after.replace(writes) != Some(writes) && self.halt.is_none() {
+            self.store_hard_state();
+            self.threads.submit();
         }
     }
 

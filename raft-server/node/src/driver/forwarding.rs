@@ -18,7 +18,7 @@ use tokio::sync::oneshot::{self, Receiver, Sender};
 use super::quorum_guard::{Held, QuorumGuard};
 use crate::error::{ChangeMembershipError, TransferError};
 use crate::mailbox::{
-    Arrivals, ForwardId, HostMessage, LeaderRequest, LeaderResponse, QueuedLeaderRequest,
+    Arrivals, ForwardId, HostMessage, Inquiry, LeaderRequest, LeaderResponse, QueuedLeaderRequest,
     QueuedMembershipChange, QueuedTransfer, ServiceMessages, busy,
 };
 
@@ -147,11 +147,11 @@ impl Forwarding {
             match HostMessage::decode(&payload) {
                 Ok(HostMessage::Request {
                     id,
-                    request: LeaderRequest::Evidence { of, for_node },
+                    request: LeaderRequest::Evidence { of, for_node, write_after },
                     ..
                 }) => {
                     if of == self.own.node {
-                        arrivals.inquiries.push((for_node, id));
+                        arrivals.inquiries.push(Inquiry { id, for_node, write_after });
                     } else if from == for_node {
                         let _ = transport.send_to_host(of, payload);
                     }

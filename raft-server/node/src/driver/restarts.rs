@@ -54,15 +54,19 @@ impl Driver {
         }
     }
 
-    /// The change follows all persists of the core, so the log has the entry, and term and vote are those of the last
-    /// persist. It repeats the number of that persist: its report tells the core nothing new.
     pub(super) fn store_commit(&mut self) {
         let commit = self.core.commit_index();
         let is_permitted = || self.clock.host().simulation().is_none_or(|it| it.may_store_commit());
-        if commit <= self.stored_commit.index || self.halt.is_some() || !is_permitted() {
-            return;
+        if commit > self.stored_commit.index && self.halt.is_none() && is_permitted() {
+            self.store_hard_state();
         }
+    }
+
+    /// The change follows all persists of the core, so the log has the entry, and term and vote are those of the last
+    /// persist. It repeats the number of that persist: its report tells the core nothing new.
+    pub(super) fn store_hard_state(&mut self) {
         let (term, voted_for) = (self.core.term(), self.core.voted_for());
+        let commit = self.core.commit_index();
         let persist = Persist {
             id: self.stored_commit.last_persist,
             hard_state: Some(HardState { term, voted_for, commit }),

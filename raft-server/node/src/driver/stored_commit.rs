@@ -13,6 +13,8 @@ pub(super) struct StoredCommit {
     /// They permit a state of any age, and wait for the entries that were committed before the start.
     pub(super) queries: Vec<(RequestId, Bytes)>,
     pub(super) has_begun_replay: bool,
+    /// The count of completed writes when the hard state was last stored to try the disk.
+    pub(super) probed_after: Option<u64>,
 }
 
 impl StoredCommit {
@@ -23,6 +25,7 @@ impl StoredCommit {
             deadline: None,
             queries: Vec::new(),
             has_begun_replay: false,
+            probed_after: None,
         }
     }
 

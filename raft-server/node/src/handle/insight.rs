@@ -33,7 +33,7 @@ impl NodeHandle {
         let Some(leader) = self.leader_in_contact().filter(|&it| it != self.identity().node) else {
             return problems;
         };
-        let said = self.inquire(&[leader].into(), LEADER_TIME_MAX).await.members;
+        let said = self.inquire(&[(leader, None)], LEADER_TIME_MAX).await.members;
         for (node, text) in said.into_values().filter_map(|it| it.leading).flat_map(|it| it.missing)
         {
             if problems.iter().all(|it| it.node != Some(node)) {

@@ -6,16 +6,20 @@ use std::time::Duration;
 use raft_core::NodeId;
 use raft_core::ports::NotSent;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::node_handle::NodeHandle;
 use crate::diagnosis;
-use crate::mailbox::{HostMessage, LeaderRequest};
+use crate::mailbox::{HostMessage, Inquiry, LeaderRequest};
 use crate::observation::stop_evidence::{MemberEvidence, StopEvidence};
 use crate::observation::stop_verdict::{StopAnswer, StopVerdict};
 
 /// The time in which a member must respond.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
+/// The time in which it must complete a write. That takes two requests at least.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The pause before a member is asked again about its write doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_millis(64);
 
 const EARLIER_RELEASE: &str =
     "it runs release 0.1.3 or an earlier one, or its transport carries no host messages";
@@ -24,8 +28,8 @@ impl NodeHandle {
     /// Whether the cluster keeps serving if this member is stopped now. Any member can be asked about any member.
     ///
     /// The answer is yes only if a quorum remains whose voters have responded since this call began, are healthy and up to
-    /// date, and reach a full voter that can lead them. It changes nothing and wakes no group. It waits a second for a
-    /// member that is silent. To wait for a yes, use [`StopVerdict::until_yes`].
+    /// date, have completed a write, and reach a full voter that can lead them. It appends no entry and wakes no group. It
+    /// waits a second for a member that is silent, and two for a disk. To wait for a yes, use [`StopVerdict::until_yes`].
     ///
     /// # Panics
     /// Outside of a Tokio runtime with timers.
@@ -46,23 +50,27 @@ impl NodeHandle {
             .flat_map(|it| it.voters.iter().chain(&it.outgoing).copied());
         let others: BTreeSet<_> =
             voters.chain(published.raft.leader).filter(|&it| it != own).collect();
+        let others = Vec::from_iter(others.into_iter().map(|it| (it, None)));
         let mut evidence = self.inquire(&others, RESPONSE_TIME_MAX).await;
         evidence.members.insert(own, diagnosis::evidence(shared, &published));
+        if evidence.judge(node).1.is_some() {
+            self.await_writes(&mut evidence, node).await;
+        }
         let mut verdict = self.judge_with_links(&mut evidence, node).await;
         verdict.has_earlier_release =
             verdict.answer == StopAnswer::CannotTell && !evidence.unknown.is_empty();
         verdict
     }
 
-    /// Asks these members for their evidence.
+    /// Asks these members for their evidence. With a count of writes, a member that has completed no more begins one.
     pub(super) async fn inquire(
         &self,
-        members: &BTreeSet<NodeId>,
+        members: &[(NodeId, Option<u64>)],
         time_max: Duration,
     ) -> StopEvidence {
         let (mut evidence, mut responses) = (StopEvidence::default(), Vec::new());
-        for &member in members {
-            match self.send_inquiry(member, member) {
+        for &(member, write_after) in members {
+            match self.send_inquiry(member, member, write_after) {
                 Ok(response) => responses.push((member, response)),
                 Err(NotSent::Unsupported) => {
                     evidence.unknown.insert(member, EARLIER_RELEASE.to_owned());
@@ -80,6 +88,36 @@ impl NodeHandle {
             }
         }
         evidence
+    }
+
+    /// A disk that hangs shows only in a write, and an idle cluster makes none. So each member that is to remain counts
+    /// as unfit unless it completes one.
+    async fn await_writes(&self, evidence: &mut StopEvidence, node: NodeId) {
+        let fit =
+            evidence.members.iter().filter(|&(&it, said)| it != node && said.unfitness.is_none());
+        let mut writing = Vec::from_iter(fit.map(|(&it, said)| (it, Some(said.writes))));
+        let (deadline, mut pause) = (Instant::now() + WRITE_TIME_MAX, Duration::from_millis(1));
+        loop {
+            let mut later = self.inquire(&writing, RESPONSE_TIME_MAX).await.members;
+            let is_late = Instant::now() >= deadline;
+            writing.retain(|&(member, writes)| {
+                let unfitness = match later.remove(&member) {
+                    None => Some("it no longer responds".to_owned()),
+                    Some(said) if said.unfitness.is_some() || Some(said.writes) > writes => {
+                        said.unfitness
+                    }
+                    Some(_) if is_late => Some("its disk completes no write".to_owned()),
+                    Some(_) => return true,
+                };
+                evidence.members.entry(member).and_modify(|it| it.unfitness = unfitness);
+                false
+            });
+            if writing.is_empty() {
+                return;
+            }
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
     }
 
     /// Followers exchange nothing, so a transport notices late or never that the link between two has failed. A yes
@@ -102,8 +140,9 @@ impl NodeHandle {
 
     /// The members whose link with `next` loses a request. A relayed request is answered directly, so each direction needs one.
     async fn failed_links(&self, next: NodeId, members: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        let both_ways =
-            |&it: &NodeId| [(it, self.send_inquiry(it, next)), (it, self.send_inquiry(next, it))];
+        let both_ways = |&it: &NodeId| {
+            [(it, self.send_inquiry(it, next, None)), (it, self.send_inquiry(next, it, None))]
+        };
         let responses = Vec::from_iter(members.iter().flat_map(both_ways));
         let (deadline, mut failed) = (Instant::now() + RESPONSE_TIME_MAX, BTreeSet::new());
         for (member, response) in responses {
@@ -121,11 +160,19 @@ impl NodeHandle {
         &self,
         of: NodeId,
         to: NodeId,
+        write_after: Option<u64>,
     ) -> Result<oneshot::Receiver<Option<MemberEvidence>>, NotSent> {
         let (services, identity) = (&self.shared().service_messages, self.identity());
         let (id, response) = services.inquiries.begin(of).ok_or(NotSent::Unreachable)?;
+        let for_node = identity.node;
+        if to == for_node {
+            self.shared()
+                .mailbox
+                .post(|it| it.inquiries.push(Inquiry { id, for_node, write_after }));
+            return Ok(response);
+        }
         let (term, incarnation) = (self.leadership().term, identity.incarnation);
-        let request = LeaderRequest::Evidence { of, for_node: identity.node };
+        let request = LeaderRequest::Evidence { of, for_node, write_after };
         services.send_message(to, &HostMessage::Request { id, term, incarnation, request })?;
         Ok(response)
     }

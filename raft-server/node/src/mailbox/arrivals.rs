@@ -9,7 +9,8 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::host_message::{Digests, FilesMessage, ForwardId, HealthMessage, LeaderResponse};
+use super::host_message::{Digests, FilesMessage, HealthMessage, LeaderResponse};
+use super::inquiries::Inquiry;
 use super::request::{
     AdminCommand, EntriesRequest, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal,
     QueuedRead, QueuedTransfer,
@@ -51,8 +52,7 @@ pub(crate) struct Arrivals {
     pub(crate) files_messages: Vec<(NodeId, FilesMessage)>,
     /// Likewise those about health.
     pub(crate) health_messages: Vec<(NodeId, HealthMessage)>,
-    /// The members that have asked for the evidence of this node.
-    pub(crate) inquiries: Vec<(NodeId, ForwardId)>,
+    pub(crate) inquiries: Vec<Inquiry>,
     pub(crate) admin_commands: Vec<AdminCommand>,
     pub(crate) entries_requests: Vec<EntriesRequest>,
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,

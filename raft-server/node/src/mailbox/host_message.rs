@@ -98,6 +98,8 @@ pub(crate) enum LeaderRequest {
     Evidence {
         of: NodeId,
         for_node: NodeId,
+        /// Has the member write to its log, unless it has completed more writes than these.
+        write_after: Option<u64>,
     },
 }
 
@@ -224,8 +226,9 @@ mod tests {
 
     #[test]
     fn messages_with_evidence_have_the_documented_bytes() {
-        let request = LeaderRequest::Evidence { of: NodeId(2), for_node: NodeId(3) };
-        assert_eq!(encode(&request).unwrap()[..], [5, 2, 3]);
+        let request =
+            LeaderRequest::Evidence { of: NodeId(2), for_node: NodeId(3), write_after: Some(4) };
+        assert_eq!(encode(&request).unwrap()[..], [5, 2, 3, 1, 4]);
         let one = |node| std::collections::BTreeSet::from([NodeId(node)]);
         let leading = crate::observation::stop_evidence::LeaderEvidence {
             voter_sets: vec![one(2)],
@@ -241,10 +244,11 @@ mod tests {
             unfitness: Some("a".to_owned()),
             unconnected: one(9),
             leading: Some(leading),
+            writes: 10,
         });
         let (of_member, of_leader) =
             ([8, 1, 2, 1, 1, b'a', 1, 9, 1], [1, 1, 2, 1, 3, 1, 4, 1, 5, 1, 6, 1, 7, 1, b'b']);
-        let bytes = [&[6][..], &ID, &of_member, &of_leader].concat();
+        let bytes = [&[6][..], &ID, &of_member, &of_leader, &[10]].concat();
         assert_eq!(HostMessage::Evidence { id: ID, evidence }.encode(), bytes);
     }
 

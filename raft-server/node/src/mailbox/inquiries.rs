@@ -16,6 +16,16 @@ const WAITING_MAX: usize = 1024;
 /// `None` from a member of release 0.1.3 or an earlier one.
 pub(crate) type InquiryResponse = Option<MemberEvidence>;
 
+/// A request for the evidence of this node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Inquiry {
+    pub(crate) id: ForwardId,
+    /// The member that asks, which may be this node.
+    pub(crate) for_node: NodeId,
+    /// As in the [request](super::LeaderRequest::Evidence).
+    pub(crate) write_after: Option<u64>,
+}
+
 /// The requests that wait for a response.
 #[derive(Debug, Default)]
 pub(crate) struct Inquiries(Mutex<Option<Box<Waiting>>>);

@@ -21,6 +21,7 @@ pub(crate) use deferral::Deferral;
 pub(crate) use host_message::{
     Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest, LeaderResponse,
 };
+pub(crate) use inquiries::Inquiry;
 pub(crate) use log_holds::{LogHold, LogHolds};
 pub(crate) use owner::Owner;
 pub use owner::WorkerInbox;

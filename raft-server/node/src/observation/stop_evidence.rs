@@ -35,6 +35,8 @@ pub struct MemberEvidence {
     pub unconnected: BTreeSet<NodeId>,
     /// Set if it leads.
     pub leading: Option<LeaderEvidence>,
+    /// The changes of its log that it has made durable since its start.
+    pub(crate) writes: u64,
 }
 
 /// What a leader says of its cluster.

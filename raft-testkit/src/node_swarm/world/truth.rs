@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_core::{GroupId, LogIndex, Membership, NodeId, RoleKind};
 use raft_server_groups::HostReport;
 use raft_server_groups::shards::Shard;
-use raft_server_node::{NodeHandle, Problem, ProblemKind};
+use raft_server_node::{NodeHandle, NodeThread, Problem, ProblemKind};
 use tokio::time::{sleep, timeout};
 
 use super::ledger::ONE_OWNER;
@@ -97,7 +97,8 @@ pub(super) async fn ask_may_stop(
     let node = if process.host().is_some() { asked.identity().node } else { about };
     let remaining = |group| {
         let mut others = heard_by(world, asked.identity().node);
-        others.remove(&node);
+        others
+            .retain(|&it| it != node && !world.machines.get(it).completes_nothing(NodeThread::Log));
         let needs = |it: &Membership| {
             it.is_voter(node)
                 && world.has_data(group, it, node)
