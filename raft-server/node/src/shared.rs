@@ -110,6 +110,8 @@ pub(crate) struct PublishedStatus {
     is_restoring: bool,
     /// Its health shows only the worse level, and a host may drain for days.
     pub(crate) stalls_while_leaving: bool,
+    /// Set at a leader that has long committed none of its entries: the voters that are low on space.
+    pub(crate) stalled_commit: Option<Vec<NodeId>>,
     is_witness: bool,
     pub(crate) at: Instant,
 }
@@ -316,6 +318,7 @@ impl PublishedStatus {
             is_storage_stalled: core.is_storage_stalled(),
             is_restoring: core.restoring_to().is_some(),
             stalls_while_leaving: false,
+            stalled_commit: None,
             is_witness: core.config().is_witness(),
             at: Instant::now(),
         }
@@ -329,6 +332,7 @@ impl PublishedStatus {
             is_storage_stalled: self.is_storage_stalled,
             is_restoring: self.is_restoring,
             stalls_while_leaving: self.stalls_while_leaving,
+            stalled_commit: self.stalled_commit.as_deref(),
             is_witness: self.is_witness,
             wiped: &self.wiped,
             full_copies: self.full_copies,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures_util::future::join_all;
 use raft_core::ports::{LogReader, LogStore, StoreError};
 use raft_core::{Entry, LogId, NodeId, Persist, Recovered};
-use raft_server_node::{Health, NewCluster, NodeHandle, SnapshotOptions};
+use raft_server_node::{Health, NewCluster, NodeHandle, ProblemKind, SnapshotOptions};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 
 use crate::site::{LONG, Site, voters};
@@ -121,8 +121,14 @@ async fn witness_without_space_refuses_entries_keeps_its_leader_and_continues_la
     assert!(!world.write(4).await);
     assert!(!world.write(1).await);
     assert_eq!(world.node(3).health(), Health::LowOnSpace);
+    let most_urgent = world.node(1).problems().await.remove(0).text;
+    assert_eq!(
+        most_urgent,
+        "writes are not committed: node 2 lacks them, node 3 is low on disk space"
+    );
     world.space.store(DISK_BYTES, Ordering::Relaxed);
     assert!(world.write(1).await);
+    assert!(world.node(1).problems().await.iter().all(|it| it.kind != ProblemKind::CommitStalled));
     world.expect_running_witness().await;
     assert_eq!(world.node(1).leadership().term, term);
 }

@@ -18,6 +18,7 @@ impl Driver {
         status.leader_in_contact = self.leader_in_contact();
         status.stalls_while_leaving =
             self.health.own == Health::Leaving && self.is_machine_stalled();
+        status.stalled_commit = self.health.stalled_commit(&self.core, now);
         status.without_wiped(|it| self.life.knows_as_wiped(it))
     }
 

@@ -41,6 +41,7 @@ impl Driver {
         let waits = has_work && self.core.restoring_to().is_none() && self.has_timers();
         let unchanged = self.health.waiting.filter(|&(before, _)| before == steps && !has_paused);
         self.health.waiting = waits.then(|| unchanged.unwrap_or((steps, self.now)));
+        self.health.watch_commits(&self.core, self.now, has_paused);
 
         let is_draining = self.schedule.as_ref().is_some_and(|schedule| schedule.is_draining());
         let own = if is_draining || self.shared.is_leaving() {

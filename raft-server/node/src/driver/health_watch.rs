@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use raft_core::{Node, NodeId, Timestamp};
+use raft_core::{LogIndex, Node, NodeId, RoleKind, Timestamp};
 
 use crate::mailbox::HealthMessage;
 use crate::observation::health::Health;
+
+/// A leader that has committed none of its entries for so many election timeouts reports that. One without a quorum has
+/// stepped down by then.
+const COMMIT_TIMEOUTS_MAX: u32 = 3;
 
 /// The health of this node, and what it knows of the health of the others.
 #[derive(Debug, Default)]
@@ -13,6 +17,8 @@ pub(super) struct HealthWatch {
     pub(super) own: Health,
     /// While the state machine has work: its count of steps, and since when that has not changed.
     pub(super) waiting: Option<(u64, Timestamp)>,
+    /// While this node leads and has entries to commit: its commit index, and since when that has not changed.
+    uncommitted: Option<(LogIndex, Timestamp)>,
     pub(super) space_asked_at: Option<Timestamp>,
     /// The last message of each member, and its time.
     pub(super) heard: Vec<(NodeId, HealthMessage, Timestamp)>,
@@ -38,6 +44,23 @@ impl HealthWatch {
     /// For how long the state machine has had work and made no progress.
     pub(super) fn stalled_for(&self, now: Timestamp) -> Duration {
         self.waiting.map_or(Duration::ZERO, |(_, since)| now.since(since))
+    }
+
+    pub(super) fn watch_commits(&mut self, core: &Node, now: Timestamp, has_paused: bool) {
+        let commit = core.commit_index();
+        let waits = commit < core.last_log().index && core.role() == RoleKind::Leader;
+        let unchanged = self.uncommitted.filter(|&(before, _)| before == commit && !has_paused);
+        self.uncommitted = waits.then(|| unchanged.unwrap_or((commit, now)));
+    }
+
+    /// At a leader whose entries are not committed: the voters that have said that they are low on space.
+    pub(super) fn stalled_commit(&self, core: &Node, now: Timestamp) -> Option<Vec<NodeId>> {
+        let (_, since) = self.uncommitted.filter(|&(index, _)| index == core.commit_index())?;
+        let is_low = |&it: &NodeId| {
+            self.heard_from(it, core, now) == Some(HealthMessage::Own(Health::LowOnSpace))
+        };
+        (now.since(since) >= core.election_timeout_min().saturating_mul(COMMIT_TIMEOUTS_MAX))
+            .then(|| core.membership().voters.iter().copied().filter(is_low).collect())
     }
 
     /// What a member has said within the last election timeout.

@@ -54,6 +54,8 @@ pub enum ProblemKind {
     Stalled,
     /// It is a witness, and leads.
     WitnessLeads,
+    /// It leads, and has committed none of its entries for three election timeouts.
+    CommitStalled,
     /// It leads a cluster with a witness that stops without this node.
     OneFullCopy,
     /// The program refuses writes in the whole cluster.
@@ -81,6 +83,8 @@ pub enum ProblemKind {
 }
 
 impl Problem {
+    /// The beginning of the text of [`ProblemKind::CommitStalled`].
+    pub const COMMIT_STALLED: &str = "writes are not committed";
     /// The text of [`ProblemKind::OneFullCopy`].
     pub const ONE_FULL_COPY: &str = "one full copy: the cluster stops if the leader fails";
     /// The text of [`ProblemKind::WitnessLeads`].
@@ -167,6 +171,7 @@ impl ProblemKind {
             Self::LowOnSpace | Self::DiskStalled => "disk",
             Self::WitnessLeads | Self::WitnessIsLearner | Self::WitnessLacksRoom => "witness",
             Self::OneFullCopy | Self::VoterSilent => "followers",
+            Self::CommitStalled => "commit",
             Self::Conflict => "history",
             Self::VoterUnconnected => "peers",
             Self::TaskFailed => "tasks",

@@ -1,8 +1,8 @@
 //! The problems that the state of a core shows.
 
 use raft_core::{
-    Explanation, Finding, FollowerFinding, FollowerNeed, LeaderFinding, LogIndex, NodeId,
-    Participation, Status,
+    CommitFinding, Explanation, Finding, FollowerFinding, FollowerNeed, LeaderFinding, LogIndex,
+    NodeId, Participation, Status,
 };
 
 use super::health::Health;
@@ -30,6 +30,7 @@ pub(crate) struct CoreView<'a> {
     pub(crate) is_storage_stalled: bool,
     pub(crate) is_restoring: bool,
     pub(crate) stalls_while_leaving: bool,
+    pub(crate) stalled_commit: Option<&'a [NodeId]>,
     pub(crate) is_witness: bool,
     /// The voters that run on a new disk, and are not replaced yet.
     pub(crate) wiped: &'a [NodeId],
@@ -76,6 +77,7 @@ impl Vitals {
             hangs,
             admission(raft),
             leader(core),
+            commits(core),
             lag(raft),
             restoring,
             copies(core),
@@ -123,6 +125,26 @@ fn leader(core: &CoreView<'_>) -> Option<Problem> {
         let kind = if is_gone { ProblemKind::NoLeader } else { ProblemKind::LeaderSilent };
         Problem::about(leader, kind, text)
     })
+}
+
+/// A voter that responds and stores nothing keeps its leader in office, so no other problem shows that.
+fn commits(core: &CoreView<'_>) -> Option<Problem> {
+    let low_on_space = core.stalled_commit?;
+    let lacking = core.explanation.findings.iter().find_map(|finding| {
+        let Finding::Commit(CommitFinding::Uncommitted { lacking, .. }) = finding else {
+            return None;
+        };
+        Some(lacking)
+    })?;
+    let reason = |node: &NodeId| {
+        let cause = if low_on_space.contains(node) { "is low on disk space" } else { "lacks them" };
+        format!("node {node} {cause}")
+    };
+    let reasons = Vec::from_iter(lacking.iter().map(reason)).join(", ");
+    Some(Problem::new(
+        ProblemKind::CommitStalled,
+        format!("{}: {reasons}", Problem::COMMIT_STALLED),
+    ))
 }
 
 /// The lag counts from the highest commit index that the leader has reported, which a short log does not reach.
@@ -197,6 +219,7 @@ mod tests {
             is_storage_stalled: true,
             is_restoring: true,
             stalls_while_leaving: true,
+            stalled_commit: None,
             is_witness: false,
             wiped: &[NodeId(3)],
             full_copies: Some(1),

@@ -1,5 +1,6 @@
 //! The state of a cluster in one line.
 
+use raft_server_node::Problem;
 use raft_server_port::admin::{ONE_FULL_COPY, WITNESS_LEADS};
 use serde::Serialize;
 
@@ -73,6 +74,10 @@ impl Verdict {
                 "the leader, node {leader}, reaches {reached} of {all} voters, and needs {needed}"
             );
             return verdict(Level::Unavailable, text);
+        }
+        let of_leader = leading.and_then(|it| it.overview.as_ref()?.problem.as_ref());
+        if let Some(problem) = of_leader.filter(|it| it.starts_with(Problem::COMMIT_STALLED)) {
+            return verdict(Level::Unavailable, problem.clone());
         }
         if leading.and_then(|it| it.overview.as_ref()?.full_copies).is_some_and(|it| it < 2) {
             let cause = silent(members).or_else(|| members.iter().find_map(trouble));
@@ -217,6 +222,9 @@ mod tests {
         let transfer = Transfer { from: 1, to: 3, bytes: 45, size_bytes: 100 };
         let found = [
             verdict(3, &[], full(1)),
+            verdict(3, &[2], |node| {
+                node.problem = Some("writes are not committed: node 3 lacks them".to_owned());
+            }),
             verdict(3, &[], full(2)),
             verdict(3, &[], |node| node.transfers = vec![transfer]),
             verdict(2, &[], |node| node.log.last_index = 20_100),
@@ -224,6 +232,7 @@ mod tests {
         ];
         let expected = [
             "Unavailable: the leader, node 1, refuses writes: its disk is full",
+            "Unavailable: writes are not committed: node 3 lacks them",
             "Degraded: the disk of node 2 is nearly full",
             "Degraded: node 3 catches up from a snapshot: 45 % received",
             "Degraded: node 2 is 20000 entries behind",
