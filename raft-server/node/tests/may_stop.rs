@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::{MembershipChange, NodeId, Priority};
 use raft_server_node::StopAnswer::{self, CannotTell, No, Yes};
 use raft_server_node::{HostFinding, HostInsight, StopVerdict};
 use raft_testkit::Crash;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{A_WHILE, Nodes, begin, led, nodes, write_all};
 use crate::problems::led_site;
@@ -222,6 +223,24 @@ async fn question_costs_each_remaining_voter_one_write_and_problems_cost_none() 
     expect(&site, &[2], 3, Yes, "").await;
     sleep(LONG).await;
     assert_eq!(writes().await, [before[0] + 1, before[1] + 1, before[2]]);
+
+    let began = Instant::now();
+    for _ in 0..9 {
+        expect(&site, &[2], 3, Yes, "").await;
+    }
+    assert!(began.elapsed() >= Duration::from_secs(2), "questions in a loop keep the disks busy");
+}
+
+#[test]
+fn yes_does_not_wait_for_a_disk_that_it_does_not_need() {
+    let (mut c, leader) = led(nodes(5));
+    write_all(&mut c, ["a"]);
+    c.run_for(LONG);
+    c.disk_by_hand(5);
+    let verdict = c
+        .block_on(async move { timeout(Duration::from_secs(1), leader.may_stop(NodeId(4))).await })
+        .unwrap();
+    assert!(verdict.is_yes() && verdict.reason.contains("nodes 1, 2 and 3"), "{verdict}");
 }
 
 /// Node 3 is down and node 2 persists nothing, so the change stays joint.

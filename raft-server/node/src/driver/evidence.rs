@@ -1,6 +1,7 @@
 //! What the driver knows of the problems of its node, for handles, for its host and for other members.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use raft_core::Timestamp;
 
@@ -9,6 +10,9 @@ use crate::diagnosis;
 use crate::mailbox::{Arrivals, HostMessage, Inquiry};
 use crate::observation::health::Health;
 use crate::shared::PublishedStatus;
+
+/// Anybody who reaches the HTTP port can ask, and each probe takes a sync and some bytes of the log.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 impl Driver {
     pub(super) fn status_now(&self) -> PublishedStatus {
@@ -55,7 +59,9 @@ impl Driver {
 
     /// Writes the hard state again. No further probe begins before a write has ended.
     fn probe_disk(&mut self, writes: u64) {
-        if self.stored_commit.probed_after.replace(writes) != Some(writes) && self.halt.is_none() {
+        let is_due = |(before, at)| before != writes && self.now.since(at) >= PROBE_INTERVAL_MIN;
+        if self.stored_commit.last_probe.is_none_or(is_due) && self.halt.is_none() {
+            self.stored_commit.last_probe = Some((writes, self.now));
             self.store_hard_state();
             self.threads.submit();
         }

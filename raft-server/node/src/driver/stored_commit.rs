@@ -13,8 +13,8 @@ pub(super) struct StoredCommit {
     /// They permit a state of any age, and wait for the entries that were committed before the start.
     pub(super) queries: Vec<(RequestId, Bytes)>,
     pub(super) has_begun_replay: bool,
-    /// The count of completed writes when the hard state was last stored to try the disk.
-    pub(super) probed_after: Option<u64>,
+    /// When the hard state was last stored to try the disk: the count of completed writes, and the time.
+    pub(super) last_probe: Option<(u64, Timestamp)>,
 }
 
 impl StoredCommit {
@@ -25,7 +25,7 @@ impl StoredCommit {
             deadline: None,
             queries: Vec::new(),
             has_begun_replay: false,
-            probed_after: None,
+            last_probe: None,
         }
     }
 

@@ -19,7 +19,7 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The time in which it must complete a write. That takes two requests at least.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 /// The pause before a member is asked again about its write doubles up to this.
-const PAUSE_MAX: Duration = Duration::from_millis(64);
+const PAUSE_MAX: Duration = Duration::from_millis(32);
 
 const EARLIER_RELEASE: &str =
     "it runs release 0.1.3 or an earlier one, or its transport carries no host messages";
@@ -53,16 +53,16 @@ impl NodeHandle {
         let others = Vec::from_iter(others.into_iter().map(|it| (it, None)));
         let mut evidence = self.inquire(&others, RESPONSE_TIME_MAX).await;
         evidence.members.insert(own, diagnosis::evidence(shared, &published));
-        if evidence.judge(node).1.is_some() {
-            self.await_writes(&mut evidence, node).await;
+        let (mut verdict, next) = evidence.judge(node);
+        if next.is_some() {
+            verdict = self.judge_with_disks(&mut evidence, node).await;
         }
-        let mut verdict = self.judge_with_links(&mut evidence, node).await;
         verdict.has_earlier_release =
             verdict.answer == StopAnswer::CannotTell && !evidence.unknown.is_empty();
         verdict
     }
 
-    /// Asks these members for their evidence. With a count of writes, a member that has completed no more begins one.
+    /// Asks these members for their evidence. A member that has completed just so many writes begins another.
     pub(super) async fn inquire(
         &self,
         members: &[(NodeId, Option<u64>)],
@@ -90,30 +90,33 @@ impl NodeHandle {
         evidence
     }
 
-    /// A disk that hangs shows only in a write, and an idle cluster makes none. So each member that is to remain counts
-    /// as unfit unless it completes one.
-    async fn await_writes(&self, evidence: &mut StopEvidence, node: NodeId) {
+    /// A disk that hangs shows only in a write, and an idle cluster makes none. So a member that is to remain counts only
+    /// once it has completed one. A yes does not wait for the disks that it does not need.
+    async fn judge_with_disks(&self, evidence: &mut StopEvidence, node: NodeId) -> StopVerdict {
         let fit =
             evidence.members.iter().filter(|&(&it, said)| it != node && said.unfitness.is_none());
         let mut writing = Vec::from_iter(fit.map(|(&it, said)| (it, Some(said.writes))));
         let (deadline, mut pause) = (Instant::now() + WRITE_TIME_MAX, Duration::from_millis(1));
         loop {
             let mut later = self.inquire(&writing, RESPONSE_TIME_MAX).await.members;
-            let is_late = Instant::now() >= deadline;
-            writing.retain(|&(member, writes)| {
-                let unfitness = match later.remove(&member) {
-                    None => Some("it no longer responds".to_owned()),
-                    Some(said) if said.unfitness.is_some() || Some(said.writes) > writes => {
-                        said.unfitness
-                    }
-                    Some(_) if is_late => Some("its disk completes no write".to_owned()),
-                    Some(_) => return true,
+            writing.retain_mut(|(member, writes)| {
+                let Some(mut said) = later.remove(member) else {
+                    evidence.members.remove(member);
+                    return false;
                 };
-                evidence.members.entry(member).and_modify(|it| it.unfitness = unfitness);
-                false
+                // The count is lower after a restart.
+                let before = writes.replace(said.writes);
+                let is_writing = said.unfitness.is_none() && *writes <= before;
+                if is_writing {
+                    said.unfitness = Some("its disk completes no write".to_owned());
+                }
+                evidence.members.insert(*member, said);
+                is_writing
             });
-            if writing.is_empty() {
-                return;
+            let is_last = writing.is_empty() || Instant::now() >= deadline;
+            let verdict = self.judge_with_links(evidence.clone(), node).await;
+            if verdict.is_yes() || is_last {
+                return verdict;
             }
             sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -122,7 +125,7 @@ impl NodeHandle {
 
     /// Followers exchange nothing, so a transport notices late or never that the link between two has failed. A yes
     /// therefore needs requests that have passed each link of the member that would lead.
-    async fn judge_with_links(&self, evidence: &mut StopEvidence, node: NodeId) -> StopVerdict {
+    async fn judge_with_links(&self, mut evidence: StopEvidence, node: NodeId) -> StopVerdict {
         let own = self.identity().node;
         let mut checked = BTreeSet::from([own]);
         loop {

@@ -98,7 +98,7 @@ pub(crate) enum LeaderRequest {
     Evidence {
         of: NodeId,
         for_node: NodeId,
-        /// Has the member write to its log, unless it has completed more writes than these.
+        /// Has the member write to its log, if this is still its count of completed writes.
         write_after: Option<u64>,
     },
 }

@@ -141,6 +141,9 @@ fn commits(core: &CoreView<'_>) -> Option<Problem> {
         format!("node {node} {cause}")
     };
     let reasons = Vec::from_iter(lacking.iter().map(reason)).join(", ");
+    // All voters may hold the next entry, which a new leader commits only with one of its own (Raft §5.4.2).
+    let reasons =
+        if lacking.is_empty() { "no quorum stores an entry of this term" } else { &reasons };
     Some(Problem::new(
         ProblemKind::CommitStalled,
         format!("{}: {reasons}", Problem::COMMIT_STALLED),
