@@ -106,7 +106,7 @@ pub(crate) struct PublishedStatus {
     pub(crate) committed: Arc<Membership>,
     /// The voters that run on a new disk, and are not replaced yet.
     wiped: Vec<NodeId>,
-    is_storage_stalled: bool,
+    pub(crate) is_storage_stalled: bool,
     is_restoring: bool,
     /// Its health shows only the worse level, and a host may drain for days.
     pub(crate) stalls_while_leaving: bool,

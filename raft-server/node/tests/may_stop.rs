@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use raft_core::{MembershipChange, NodeId, Priority};
 use raft_server_node::StopAnswer::{self, CannotTell, No, Yes};
-use raft_server_node::{HostFinding, HostInsight, StopVerdict};
+use raft_server_node::{HostFinding, HostInsight, ProblemKind, StopVerdict};
 use raft_testkit::Crash;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -198,16 +198,20 @@ fn voter_whose_log_lags_or_whose_state_machine_hangs_does_not_count() {
 #[test]
 fn voter_whose_disk_hangs_in_an_idle_cluster_does_not_count() {
     for (hanging, node, asker) in [(3, 2, 1), (3, 1, 3), (1, 2, 3), (1, 3, 1)] {
-        let (mut c, _) = led(nodes(3));
+        let (mut c, _) = led(nodes(3).config(|it| *it = raft_server_node::Node::settings()));
         write_all(&mut c, ["a"]);
         c.run_for(LONG);
         let (asked, last) = (c.node_handle(asker), c.status(1).last_log);
         c.disk_by_hand(hanging);
         let verdict = c.block_on(asked.may_stop(NodeId(node)));
-        let reason = format!("node {hanging}: its disk completes no write");
-        assert!(verdict.answer == No && verdict.reason.contains(&reason), "at {asker}: {verdict}");
+        let reasons = [&format!("node {hanging}: "), "completes no write"];
+        let has_reasons = reasons.iter().all(|it| verdict.reason.contains(it));
+        assert!(verdict.answer == No && has_reasons, "at {asker}: {verdict}");
         assert!(c.block_on(asked.may_stop(NodeId(hanging))).is_yes());
         assert_eq!(c.status(1).last_log, last);
+        c.run_for(c.status(hanging).settings.stall_timeout());
+        let stalled = c.node_handle(hanging);
+        assert_eq!(c.block_on(stalled.own_problems())[0].kind, ProblemKind::DiskStalled);
     }
 }
 

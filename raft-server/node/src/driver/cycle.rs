@@ -95,7 +95,7 @@ pub(crate) struct Driver {
     /// The leadership at the end of the last cycle.
     pub(super) leadership: Leadership,
     /// Set when the core has halted.
-    pub(super) halt: Option<HaltReason>,
+    pub(super) halt: Option<Box<HaltReason>>,
     pub(super) drain_time_max: Duration,
     /// When a shutdown no longer waits for pending requests; set once a shutdown was requested.
     pub(super) drain_deadline: Option<Instant>,
@@ -357,7 +357,7 @@ impl Driver {
                     self.incidents.on_event(self.now, &event);
                     self.events.record(event);
                 }
-                Effect::Halt(reason) => self.halt = Some(reason),
+                Effect::Halt(reason) => self.halt = Some(Box::new(reason)),
             }
         }
         self.counters.messages_sent.add(sent);

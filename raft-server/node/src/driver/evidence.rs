@@ -22,8 +22,17 @@ impl Driver {
         status.leader_in_contact = self.leader_in_contact();
         status.stalls_while_leaving =
             self.health.own == Health::Leaving && self.is_machine_stalled();
+        status.is_storage_stalled |= self.is_own_write_stalled();
         status.stalled_commit = self.health.stalled_commit(&self.core, now);
         status.without_wiped(|it| self.life.knows_as_wiped(it))
+    }
+
+    /// The core times only its own persists. A host of many groups times all writes of its log.
+    fn is_own_write_stalled(&self) -> bool {
+        let write = self.stored_commit.own_write;
+        self.schedule.is_none()
+            && write.is_pending(self.counters.persists.get())
+            && self.now.since(write.at) >= self.core.config().stall_timeout()
     }
 
     /// Responds to the members that have asked for the evidence of this node.
@@ -59,9 +68,9 @@ impl Driver {
 
     /// Writes the hard state again. No further probe begins before a write has ended.
     fn probe_disk(&mut self, writes: u64) {
-        let is_due = |(before, at)| before != writes && self.now.since(at) >= PROBE_INTERVAL_MIN;
-        if self.stored_commit.last_probe.is_none_or(is_due) && self.halt.is_none() {
-            self.stored_commit.last_probe = Some((writes, self.now));
+        let last = self.stored_commit.own_write;
+        let is_due = !last.is_pending(writes) && self.now.since(last.at) >= PROBE_INTERVAL_MIN;
+        if is_due && self.halt.is_none() {
             self.store_hard_state();
             self.threads.submit();
         }

@@ -166,11 +166,13 @@ impl Driver {
         } else {
             (self.core.election_timeout_min().saturating_mul(2), true)
         };
-        let GivingWay { since, transfers } =
-            *self.health.giving_way.get_or_insert(GivingWay { since: now, transfers: 0 });
+        let GivingWay { since, transfers } = **self
+            .health
+            .giving_way
+            .get_or_insert_with(|| Box::new(GivingWay { since: now, transfers: 0 }));
         if is_certain && now.since(since) >= wait.saturating_mul(1 << transfers) {
             let transfers = (transfers + 1).min(DOUBLINGS_MAX);
-            self.health.giving_way = Some(GivingWay { since: now, transfers });
+            self.health.giving_way = Some(Box::new(GivingWay { since: now, transfers }));
             tracing::info!(target: TARGET, "this node transfers its leadership: {}", self.health.own);
             self.core.note(now, Note::GivesWay(self.health.own.to_string()));
             let id = self.requests.unused_id();

@@ -17,15 +17,15 @@ pub(super) struct HealthWatch {
     pub(super) own: Health,
     /// While the state machine has work: its count of steps, and since when that has not changed.
     pub(super) waiting: Option<(u64, Timestamp)>,
-    /// While this node leads and has entries to commit: its commit index, and since when that has not changed.
-    uncommitted: Option<(LogIndex, Timestamp)>,
+    /// The commit index, and since when this node has led and waited for a higher one.
+    uncommitted: (LogIndex, Timestamp),
     pub(super) space_asked_at: Option<Timestamp>,
     /// The last message of each member, and its time.
     pub(super) heard: Vec<(NodeId, HealthMessage, Timestamp)>,
     /// When this node last told the others, as a follower or as a leader.
     pub(super) told_at: Option<Timestamp>,
     /// While this node leads and a healthier voter exists.
-    pub(super) giving_way: Option<GivingWay>,
+    pub(super) giving_way: Option<Box<GivingWay>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -49,13 +49,15 @@ impl HealthWatch {
     pub(super) fn watch_commits(&mut self, core: &Node, now: Timestamp, has_paused: bool) {
         let commit = core.commit_index();
         let waits = commit < core.last_log().index && core.role() == RoleKind::Leader;
-        let unchanged = self.uncommitted.filter(|&(before, _)| before == commit && !has_paused);
-        self.uncommitted = waits.then(|| unchanged.unwrap_or((commit, now)));
+        if !waits || has_paused || commit != self.uncommitted.0 {
+            self.uncommitted = (commit, now);
+        }
     }
 
     /// At a leader whose entries are not committed: the voters that have said that they are low on space.
     pub(super) fn stalled_commit(&self, core: &Node, now: Timestamp) -> Option<Vec<NodeId>> {
-        let (_, since) = self.uncommitted.filter(|&(index, _)| index == core.commit_index())?;
+        let (_, since) =
+            Some(self.uncommitted).filter(|&(index, _)| index == core.commit_index())?;
         let is_low = |&it: &NodeId| {
             self.heard_from(it, core, now) == Some(HealthMessage::Own(Health::LowOnSpace))
         };

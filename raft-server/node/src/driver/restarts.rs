@@ -76,6 +76,7 @@ impl Driver {
             broken: None,
         };
         self.stored_commit.on_persist(&persist);
+        self.stored_commit.own_write.begin(self.counters.persists.get(), self.now);
         self.threads.persist(persist);
     }
 }

@@ -27,7 +27,7 @@ impl Driver {
             return ControlFlow::Break(reason);
         }
         if let Some(reason) = self.halt.take() {
-            return ControlFlow::Break(StopReason::Halted(reason));
+            return ControlFlow::Break(StopReason::Halted(*reason));
         }
         if mem::take(&mut arrivals.shutdown) {
             self.drain_deadline.get_or_insert_with(|| Instant::now() + self.drain_time_max);

@@ -13,8 +13,29 @@ pub(super) struct StoredCommit {
     /// They permit a state of any age, and wait for the entries that were committed before the start.
     pub(super) queries: Vec<(RequestId, Bytes)>,
     pub(super) has_begun_replay: bool,
-    /// When the hard state was last stored to try the disk: the count of completed writes, and the time.
-    pub(super) last_probe: Option<(u64, Timestamp)>,
+    pub(super) own_write: OwnWrite,
+}
+
+/// The last write of the hard state alone, of which the core knows nothing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnWrite {
+    /// The count of completed writes when it began.
+    after: u64,
+    pub(super) at: Timestamp,
+}
+
+impl OwnWrite {
+    /// Whether no write has been completed since it began.
+    pub(super) const fn is_pending(self, writes: u64) -> bool {
+        self.after == writes
+    }
+
+    /// Behind a pending one, the earlier time counts.
+    pub(super) const fn begin(&mut self, writes: u64, now: Timestamp) {
+        if !self.is_pending(writes) {
+            *self = Self { after: writes, at: now };
+        }
+    }
 }
 
 impl StoredCommit {
@@ -25,7 +46,7 @@ impl StoredCommit {
             deadline: None,
             queries: Vec::new(),
             has_begun_replay: false,
-            last_probe: None,
+            own_write: OwnWrite { after: u64::MAX, at: Timestamp(0) },
         }
     }
 
