@@ -74,6 +74,17 @@ fn the_second_copy_does_not_leave_in_favour_of_a_member_that_needs_a_snapshot() 
 }
 
 #[test]
+fn the_second_copy_does_not_leave_in_favour_of_a_member_that_is_down_since_an_earlier_term() {
+    let mut c = led_by_node_1(Cluster::new(4).witness(3).timers(Timers::On));
+    c.crash(4, Crash::LoseUnsynced);
+    propose(&mut c, 3);
+    c.transfer(1, 2);
+    c.run_for(millis(2_000));
+    let change = c.remove(2, 1);
+    c.expect(change).is_refused_because("only full copy");
+}
+
+#[test]
 fn the_log_of_a_witness_stays_within_the_budget() {
     let mut c = led_by_node_1(
         two_and_one().keep(0).config(|it| it.compaction.follower_bytes_max = 10 * weight()),
@@ -86,6 +97,24 @@ fn the_log_of_a_witness_stays_within_the_budget() {
     propose(&mut c, 20);
     c.expect_base(3, 20);
     assert!(c.explain(1).to_string().contains("one full copy"));
+}
+
+/// The witness may have shed its log under the earlier leader, and does not tell the new one.
+#[test]
+fn a_member_that_is_down_since_an_earlier_term_is_no_full_copy() {
+    let mut c = led_by_node_1(two_and_one().timers(Timers::On));
+    let is_alone = |c: &Cluster| c.explain(1).to_string().contains("one full copy");
+    c.crash(2, Crash::LoseUnsynced);
+    propose(&mut c, 3);
+    c.run_for(millis(2_000));
+    assert!(!is_alone(&c));
+    c.crash(1, Crash::LoseUnsynced);
+    c.restart(1);
+    c.run_for(millis(5_000));
+    assert!(leader(&c) == Some(1) && is_alone(&c));
+    c.restart(2);
+    c.run_for(millis(1_000));
+    assert!(!is_alone(&c));
 }
 
 #[test]

@@ -340,8 +340,15 @@ fn check_full_copy(
     let is_second = |voter| {
         voter != state.id() && is_copy(voter) && replication.has_recent_contact_with(state, voter)
     };
+    let stands_in = |voter| {
+        if state.has_rules_of_format_3 {
+            replication.is_surely_covered(state, voter)
+        } else {
+            replication.is_covered(state, voter)
+        }
+    };
     let loses_second = others().next().is_some()
-        && !others().any(|voter| replication.is_covered(state, voter))
+        && !others().any(stands_in)
         && state.membership().full_voters().any(is_second);
     if has_witnesses && (loses_second || !target.full_voters().any(is_copy)) {
         return Err(MembershipRefusal::LastFullCopy(state.id()));

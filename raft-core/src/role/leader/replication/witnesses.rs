@@ -110,13 +110,26 @@ impl Replication {
         Some(within_budget(state, held).min(state.log().persisted()))
     }
 
-    /// Whether the witnesses are known to keep all that this follower lacks.
+    /// Whether the witnesses keep all that this follower lacks, as far as that is up to this leader.
     pub(in crate::role::leader) fn is_covered(&self, state: &NodeState, peer: NodeId) -> bool {
         let held = self.match_index(peer);
         within_budget(state, held) == held && self.progress.values().all(|it| it.position <= held)
     }
 
-    /// The full voters that are not covered. A new leader gives each an election timeout to respond.
+    /// As [`is_covered`](Self::is_covered), whatever earlier leaders have released: the follower has all entries of their
+    /// terms, or this node is a witness and knows its own log.
+    pub(in crate::role::leader) fn is_surely_covered(
+        &self,
+        state: &NodeState,
+        peer: NodeId,
+    ) -> bool {
+        let held = self.match_index(peer);
+        let is_of_this_term = |index| state.log().term_at(index) == Some(state.term());
+        (state.is_witness() || is_of_this_term(held) || is_of_this_term(held.next()))
+            && self.is_covered(state, peer)
+    }
+
+    /// The full voters that may not be covered. A new leader gives each an election timeout to respond.
     pub(in crate::role::leader) fn beyond_witnesses(
         &self,
         state: &NodeState,
@@ -124,7 +137,7 @@ impl Replication {
         let is_known = |it: &Progress| it.match_index > LogIndex::ZERO || !takes_entries(state, it);
         state.membership().full_voters().filter(move |voter| {
             self.progress.get(voter).is_some_and(|it| is_known(it))
-                && !self.is_covered(state, *voter)
+                && !self.is_surely_covered(state, *voter)
         })
     }
 
