@@ -216,5 +216,10 @@ fn follower_without_any_contact_explains_for_how_long_its_leader_is_silent() {
     let mut hosts = Hosts::new(None);
     hosts.wake_after_an_hour(&[NodeId(1)]);
     let silent = raft_core::LeaderFinding::LeaderSilent { leader: NodeId(1), since_contact: HOUR };
+    assert!(hosts.nodes[1].explain(hosts.now).findings.contains(&silent.clone().into()));
+    // Its requests for a pre-vote show that it runs, and not that it leads.
+    hosts.cut_off = Some(0);
+    [Input::StepDown, Input::Campaign].into_iter().for_each(|input| hosts.step(0, input));
+    assert_eq!(hosts.nodes[0].role(), RoleKind::PreCandidate);
     assert!(hosts.nodes[1].explain(hosts.now).findings.contains(&silent.into()));
 }

@@ -15,9 +15,17 @@ impl Follower {
 
     /// Votes are withheld for a lease only after a message: the host may be wrong.
     pub(crate) fn wake(&mut self, state: &mut NodeState, away: &[NodeId]) {
-        self.last_contact = state.leader().filter(|it| !away.contains(it)).map(|_| state.now());
+        let is_there = state.leader().is_some_and(|it| !away.contains(&it));
+        self.last_contact = if is_there { Some(state.now()) } else { self.expired_contact(state) };
         self.disconnected_at = None;
         self.restart_timer(state);
+    }
+
+    /// The last contact, but no recent one. Without a time, a member that never campaigns could not tell that its leader is gone.
+    fn expired_contact(&self, state: &NodeState) -> Option<Timestamp> {
+        let timeout = u64::try_from(state.config().election_timeout_min.as_nanos()).ok()?;
+        let expired = Timestamp(state.now().0.checked_sub(timeout)?);
+        self.last_contact.filter(|_| state.has_rules_of_format_3).map(|it| it.min(expired))
     }
 
     pub(crate) const fn election_deadline(&self) -> Timestamp {

@@ -112,9 +112,11 @@ fn leader(core: &CoreView<'_>) -> Option<Problem> {
     };
     // A member that never campaigns, such as a learner, never forgets its leader either.
     let silence_max = core.raft.settings.election_timeout_min.saturating_mul(SILENT_TIMEOUTS_MAX);
-    let is_gone = core.explanation.findings.iter().any(|finding| {
+    let is_long_silent = core.explanation.findings.iter().any(|finding| {
         matches!(finding, Finding::Leader(LeaderFinding::LeaderSilent { since_contact, .. }) if *since_contact > silence_max)
     });
+    // A leader may have removed itself, and the core records the messages of members only.
+    let is_gone = is_long_silent || !core.raft.membership.contains(leader);
     (!core.has_leader_contact).then(|| {
         let text = if is_gone && core.is_storage_stalled {
             format!("this node stores nothing of node {leader} while its disk hangs")
@@ -200,7 +202,8 @@ fn voters(core: &CoreView<'_>) -> impl Iterator<Item = Problem> {
 #[cfg(test)]
 mod tests {
     use raft_core::{
-        ClusterId, Config, GroupId, Identity, Incarnation, Node, Recovered, Settings, Timestamp,
+        ClusterId, Config, GroupId, Identity, Incarnation, Membership, Node, Recovered, Settings,
+        Timestamp,
     };
 
     use super::*;
@@ -214,6 +217,7 @@ mod tests {
         let mut raft = core.status();
         (raft.leader, raft.participation) = (Some(NodeId(2)), Participation::Voter);
         (raft.applied_index, raft.commit_index_seen) = (LogIndex(40_000), LogIndex(50_000));
+        raft.membership = Membership::of_voters([1, 2, 3].map(NodeId)).into();
         change(&mut raft);
         let vitals = Vitals::of(&CoreView {
             raft: &raft,
@@ -236,6 +240,7 @@ mod tests {
         let admitted = Incarnation(7);
         for (found, expected) in [
             (unreadiness(|it| it.leader = None), "no leader is known in term 0"),
+            (unreadiness(|it| it.leader = Some(NodeId(4))), "no leader is in contact"),
             (unreadiness(|it| it.commit_index_seen = LogIndex(50_001)), "10001 committed entries"),
             (unreadiness(|it| it.applied_index = LogIndex::ZERO), "no entry is applied"),
             (unreadiness(|it| it.apply_failed_at = Some(LogIndex(7))), "failed at entry 7"),
