@@ -21,6 +21,7 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
         "machines of earlier clusters",
         "merges",
         "moves",
+        "questions after a fault",
         "repeated commands",
         "replacements by a healthy quorum",
         "reports of members in trouble",
@@ -81,6 +82,14 @@ fn written_plan_repeats_its_run() {
         let read = WorldPlan::read(&mut as_windows_saves_it.as_bytes()).unwrap();
         assert_eq!(read, plan);
         assert_eq!(WorldSwarm::carry_out(read).unwrap(), WorldSwarm::carry_out(plan).unwrap());
+    }
+}
+
+#[test]
+fn plan_of_every_seed_can_be_read() {
+    for plan in (0..2_000).map(WorldPlan::of_seed) {
+        let read = WorldPlan::read(&mut text_of(&plan).as_bytes());
+        assert_eq!(read.unwrap_or_else(|error| panic!("seed {}: {error}", plan.seed())), plan);
     }
 }
 

@@ -63,6 +63,11 @@ impl Facts {
         self.damaged.contains(&member)
     }
 
+    /// Whether a member of another group on this machine was damaged.
+    pub(super) fn has_damaged_other(&self, group: GroupId, node: NodeId) -> bool {
+        self.damaged.iter().any(|it| it.0 != group && it.1 == node)
+    }
+
     pub(super) fn has_run(&self, member: MemberId) -> bool {
         self.members.contains_key(&member)
     }

@@ -22,6 +22,9 @@ pub struct WorldPlan {
     pub(super) setup: Setup,
     /// When a quorum becomes healthy. A step at this time is a lasting fault of a machine outside of it.
     pub(super) millis: u64,
+    /// Whether each machine is asked after each fault whether a member may be stopped. That makes an idle cluster write.
+    #[serde(default)]
+    pub(super) has_questions: bool,
     #[serde(skip)]
     pub(super) steps: Vec<Step>,
 }
@@ -76,7 +79,7 @@ impl WorldPlan {
         let prng = &mut Prng::new(seed ^ 0xD1B5_4A32_D192_ED03);
         let setup = setup(prng);
         let millis = if setup.is_mild { 10_000 } else { 2_000 } + prng.below(20_000);
-        let mut plan = Self { seed, setup, millis, steps: Vec::new() };
+        let mut plan = Self { seed, setup, millis, has_questions: false, steps: Vec::new() };
         let faults = plan.kinds(&[Kind::LASTING, Kind::SUDDEN].concat(), prng);
         let orders = plan.kinds(Kind::ORDERS, prng);
         let order_pause = if plan.setup.is_mild { 400 } else { *prng.pick(&[400, 1_500, 5_000]) };
@@ -91,7 +94,12 @@ impl WorldPlan {
             plan.add(millis, *prng.pick(Kind::LASTING), prng);
         }
         plan.steps.sort_by_key(|step| step.at_millis);
+        plan.has_questions = !plan.setup.is_mild && prng.one_in(3);
         plan
+    }
+
+    pub(super) fn asks_after(&self, step: &Step) -> bool {
+        self.has_questions && !Kind::ORDERS.contains(&step.kind)
     }
 
     /// Writes the plan as text.
@@ -171,7 +179,8 @@ impl WorldPlan {
         within("other", step.other.get(), 1, self.setup.machines())?;
         within("key", step.key.into(), 0, u64::from(KEYS) - 1)?;
         within("millis", step.millis, 0, MILLIS_MAX)?;
-        if !step.kind.occurs_in(&self.setup) {
+        let is_lasting = step.at_millis == self.millis && Kind::LASTING.contains(&step.kind);
+        if !is_lasting && !step.kind.occurs_in(&self.setup) {
             return Err(format!("this setup has no {:?}: remove the step", step.kind));
         }
         self.steps.push(step);

@@ -223,7 +223,9 @@ impl Program {
             world.shared.log(format_args!("host {node}: {event}"));
             let HostEvent::GroupStopped(group, reason) = event else { continue };
             let has_missed_merge = format!("{reason:?}").contains("destroy this member");
-            if !(has_missed_merge && world.installation(node, |it| it.was_added)) {
+            let may_lack_source = world.installation(node, |it| it.was_added)
+                || world.ledger().state().facts.has_damaged_other(group, node);
+            if !(has_missed_merge && may_lack_source) {
                 self.on_error(&(group, reason));
             } else if let Some(host) = world.machines.host(node) {
                 world.ledger().state().facts.on_damaged(group, node);

@@ -111,8 +111,9 @@ pub(super) async fn expect(
 /// A quorum may end with a change of the membership. But while the members are there, no witness drops what they need.
 fn check_last_copies(world: &World) {
     for (group, membership) in world.groups() {
-        let has_all = membership.voters.iter().all(|&it| world.has_data(group, &membership, it));
-        if has_all && !world.serves(group, &membership, &membership.voters) {
+        let voters = &membership.voters | &membership.outgoing;
+        let has_all = voters.iter().all(|&it| world.has_data(group, &membership, it));
+        if has_all && !world.serves(group, &membership, &voters) {
             let observed = format!("no full voter of group {group} continues the log of a witness");
             world.shared.violate("a witness drops no last copy", &observed);
         }

@@ -74,6 +74,9 @@ async fn carry_out(world: &Arc<World>, plan: &WorldPlan) {
     for step in timed {
         sleep_until(begun + Duration::from_millis(step.at_millis)).await;
         steps.spawn(world.task(faults::take(Arc::clone(world), *step)));
+        for node in world.machines.ids().into_iter().filter(|_| plan.asks_after(step)) {
+            steps.spawn(world.task(truth::ask_after_fault(Arc::clone(world), node, step.key)));
+        }
     }
     sleep_until(begun + Duration::from_millis(plan.millis)).await;
     if plan.setup.is_mild {

@@ -1,6 +1,8 @@
 //! Compares what members say and do with what the simulator knows, during the faults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{GroupId, LogIndex, Membership, NodeId, RoleKind};
@@ -87,6 +89,17 @@ pub(super) async fn watch_reports(world: &World) {
     }
 }
 
+/// Asks a machine whether any member may be stopped. An answer is most easily wrong just after something has changed.
+pub(super) async fn ask_after_fault(world: Arc<World>, node: NodeId, key: u8) {
+    let Some(asked) = world.member(node, key) else { return };
+    let members = Vec::from_iter(asked.committed_membership().members());
+    if !members.is_empty() {
+        let about = world.shared.random(|prng| *prng.pick(&members));
+        world.count("questions after a fault");
+        ask_may_stop(&world, &asked, about).await;
+    }
+}
+
 /// Asks whether a member may be stopped; a host is asked about itself. Returns the machine after a yes.
 pub(super) async fn ask_may_stop(
     world: &World,
@@ -99,10 +112,17 @@ pub(super) async fn ask_may_stop(
         let mut others = heard_by(world, asked.identity().node);
         others
             .retain(|&it| it != node && !world.machines.get(it).completes_nothing(NodeThread::Log));
+        let followers = |next| others.iter().copied().filter(move |&it| world.are_linked(it, next));
+        let can_lead = |it: &Membership, next| {
+            it.is_voter(next)
+                && !it.is_witness(next)
+                && world.has_data(group, it, next)
+                && world.serves(group, it, &followers(next).collect())
+        };
         let needs = |it: &Membership| {
             it.is_voter(node)
                 && world.has_data(group, it, node)
-                && !world.serves(group, it, &others)
+                && !others.iter().any(|&next| can_lead(it, next))
         };
         !world.memberships(group).iter().all(|it| needs(it))
     };
@@ -114,10 +134,11 @@ pub(super) async fn ask_may_stop(
         }
     };
     let looking = async {
-        loop {
+        while !needed.is_empty() {
             needed.retain(|&group| !remaining(group));
             sleep(Duration::from_millis(1)).await;
         }
+        pending().await
     };
     let verdict =
         tokio::select! { biased; () = looking => return None, verdict = verdict => verdict };
