@@ -94,11 +94,14 @@ fn lagging_survivor_gets_writes_and_leases_from_the_witness() {
 fn last_full_copy_is_reported_and_its_loss_stops_the_cluster() {
     let (mut cluster, _) = started(SMALL_LOG);
     cluster.kill(2);
+    // The leader's match index is no bound: node 2 may have stored more than it has acknowledged.
+    cluster.write_keys([2]);
+    let beyond_node_2 = cluster.status(1).commit_index.next();
     let is_alone =
         |it: &StatusReport| it.problem.as_ref().is_some_and(|it| it.contains("one full copy"));
     let write = || {
         cluster.call(async |it| it.put(put_of("large", vec![0; 64 << 10])).await).unwrap();
-        is_alone(&cluster.status(1))
+        is_alone(&cluster.status(1)) && cluster.status(3).first_index > beyond_node_2
     };
     until_true(write, || cluster.log(1));
     cluster.write_keys([1]);
@@ -109,8 +112,6 @@ fn last_full_copy_is_reported_and_its_loss_stops_the_cluster() {
     ] {
         until_contains(|| get_from(&cluster, 1, page), part);
     }
-    let matched = cluster.status(1).followers[0].match_index;
-    cluster.until_status(3, |it| it.first_index > matched.next());
     cluster.kill(1);
     cluster.start(2);
     cluster.status(2);
