@@ -35,8 +35,15 @@ main() {
     rm -rf "$logs"
     mkdir -p "$logs"
     touch "$logs/skipped"
+    # The examples are compiled one after another, in the time that the tests leave. `set -m` gives them a process group.
+    set -m
+    run_examples </dev/null &
+    examples_group=$!
+    set +m
+    trap 'kill -- "-$examples_group" 2>/dev/null' EXIT
     run_tests || status=1
-    run_examples || status=1
+    wait "$examples_group" || report_failed_examples
+    trap - EXIT
     summarise
     return "$status"
 }
@@ -72,11 +79,13 @@ run_tests() {
 
 run_examples() {
     local limit="--test-runtool=timeout --test-runtool-arg=--foreground --test-runtool-arg=--verbose"
-    echo "Running the examples in the documentation." >&2
     RUSTDOCFLAGS="${RUSTDOCFLAGS:-} $limit --test-runtool-arg=$example_seconds_max" \
-        "$cargo" test "${selection[@]}" --doc --no-fail-fast -- ${filter:+"$filter"} >"$logs/examples.log" 2>&1 && return
-    grep -v '^test .* \.\.\. ok$' "$logs/examples.log"
-    return 1
+        exec nice "$cargo" test "${selection[@]}" --doc --no-fail-fast -- ${filter:+"$filter"} >"$logs/examples.log" 2>&1
+}
+
+report_failed_examples() {
+    status=1
+    grep -v '^test .* \.\.\. ok$' "$logs/examples.log" || true
 }
 
 # Takes an attribute of the JUnit report's root element.

@@ -64,7 +64,9 @@ fn log_in_files_keeps_its_identity_only_with_all_entries() {
 #[cfg(feature = "rocksdb")]
 fn log_in_rocksdb_keeps_its_identity_only_with_all_entries() {
     use raft_storage::{RocksLogStore, RocksOptions};
+    // Each start allocates the write buffer's size for the write-ahead log.
+    let options = RocksOptions { write_buffer_bytes: 1 << 20, ..RocksOptions::default() };
     identity_never_outlives_entries(120, |log| {
-        RocksLogStore::open_node(log, IDENTITY.cluster, IDENTITY.node, RocksOptions::default())
+        RocksLogStore::open_node(log, IDENTITY.cluster, IDENTITY.node, options)
     });
 }
