@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
-use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
+use raft_core::{GroupId, LogId, MemberInfo, MembershipChange, NodeId};
 use raft_server_groups::{
     Finding, GroupError, GroupHost, HostEvent, HostLimits, HostStartError, Start,
 };
 use raft_server_node::{ChangeMembershipError, Moment, NodeHandle, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
-use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore};
+use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore, SnapshotStores};
 use raft_transport_mem::Hub;
 use tokio::sync::mpsc;
 
@@ -69,6 +69,29 @@ async fn each_group_is_recovered_with_its_own_state() {
     for (group, text) in [(0, "a"), (1, "b"), (2, "first c")] {
         assert_eq!(read(&host, group).await, text);
     }
+}
+
+/// A crash during a creation or a destruction leaves them behind.
+#[tokio::test]
+async fn start_removes_the_snapshots_of_a_member_without_a_log_and_no_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let snapshots = directory.path().join("snapshots");
+    let names = || std::fs::read_dir(&snapshots).unwrap().count();
+    let host = on_disk(directory.path()).await;
+    host.create(GroupId(1), with_text(1, "kept"), Text::default()).await.unwrap();
+    let (identity, before) = (host.identity_of(HOST_GROUP), names());
+    host.shutdown().await;
+    {
+        let stores = FileSnapshotStores::open(&snapshots, identity).unwrap();
+        let store = stores.of_group(GroupId(2), identity.incarnation).unwrap();
+        store.create(LogId::FIRST_STATE, Default::default()).unwrap().finish().unwrap();
+    }
+    assert_eq!(names(), before + 1);
+
+    let host = on_disk(directory.path()).await;
+    assert_eq!(names(), before);
+    assert_eq!(host.recover(|_| Ok(Text::default())).await.started, [GroupId(1)]);
+    assert_eq!(read(&host, 1).await, "kept");
 }
 
 #[tokio::test]
