@@ -24,6 +24,13 @@ struct Hosts {
 impl Hosts {
     /// Node 0 leads, and all are idle.
     fn new(lease: Option<LeaseSettings>) -> Self {
+        let mut hosts = Self::of(&Membership::of_voters((1..=3).map(NodeId)), lease);
+        hosts.elect();
+        assert_eq!(hosts.idle(), [true; 3]);
+        hosts
+    }
+
+    fn of(membership: &Membership, lease: Option<LeaseSettings>) -> Self {
         let node = |id| {
             let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), Incarnation(1));
             let mut settings = Settings::default();
@@ -33,7 +40,7 @@ impl Hosts {
                 id,
                 settings,
             );
-            let memberships = vec![(LogIndex::ZERO, Membership::of_voters((1..=3).map(NodeId)))];
+            let memberships = vec![(LogIndex::ZERO, membership.clone())];
             Node::new(
                 config.unwrap(),
                 Recovered { memberships, ..Recovered::default() },
@@ -41,16 +48,17 @@ impl Hosts {
             )
             .unwrap()
         };
-        let mut hosts = Self {
+        Self {
             nodes: (1..=3).map(node).collect(),
             now: Timestamp(0),
             cut_off: None,
             outcomes: Vec::new(),
-        };
-        hosts.step(0, Input::Campaign);
-        (0..2).for_each(|_| hosts.tick(0));
-        assert_eq!(hosts.idle(), [true; 3]);
-        hosts
+        }
+    }
+
+    fn elect(&mut self) {
+        self.step(0, Input::Campaign);
+        (0..2).for_each(|_| self.tick(0));
     }
 
     fn step(&mut self, at: usize, input: Input) {
@@ -109,6 +117,25 @@ fn leader_is_idle_once_every_member_that_is_not_away_knows_the_commit() {
     hosts.cut_off = Some(0);
     hosts.tick(0);
     assert!(!hosts.nodes[0].is_idle(|_| true), "no quorum has responded");
+}
+
+/// It gives each voter an election timeout to respond, and its time stands still in a sleep.
+#[test]
+fn new_leader_is_not_idle_before_it_has_counted_its_full_copies() {
+    let membership = Membership::of_voters([1, 2].map(NodeId)).with_witness(NodeId(3));
+    let mut hosts = Hosts::of(&membership, None);
+    hosts.elect();
+    hosts.cut_off = Some(1);
+    hosts.step(0, Input::StepDown);
+    hosts.now = hosts.now.after(HOUR);
+    hosts.elect();
+    let is_idle = |hosts: &Hosts| hosts.nodes[0].is_idle(|member| member == NodeId(2));
+    let falls_asleep = (0..100).any(|_| {
+        hosts.tick(0);
+        is_idle(&hosts)
+    });
+    assert!(falls_asleep);
+    assert_eq!(hosts.nodes[0].full_copies(), Some(1));
 }
 
 #[test]

@@ -11,6 +11,7 @@ impl Leader {
             && !state.is_witness()
             && !self.awaits_heartbeat()
             && self.followers_are_level(state, is_away)
+            && !self.replication.awaits_full_voter(state)
             && state.incarnations.to_pin(state.config().identity, state.membership()).is_empty()
     }
 

@@ -129,16 +129,21 @@ impl Replication {
             && self.is_covered(state, peer)
     }
 
-    /// The full voters that may not be covered. A new leader gives each an election timeout to respond.
+    /// The full voters that may not be covered.
     pub(in crate::role::leader) fn beyond_witnesses(
         &self,
         state: &NodeState,
     ) -> impl Iterator<Item = NodeId> {
-        let is_known = |it: &Progress| it.match_index > LogIndex::ZERO || !takes_entries(state, it);
         state.membership().full_voters().filter(move |voter| {
-            self.progress.get(voter).is_some_and(|it| is_known(it))
+            self.progress.get(voter).is_some_and(|it| is_known(state, it))
                 && !self.is_surely_covered(state, *voter)
         })
+    }
+
+    /// Whether the count of full copies may fall by the passing of time alone.
+    pub(in crate::role::leader) fn awaits_full_voter(&self, state: &NodeState) -> bool {
+        let is_awaited = |voter| self.progress.get(&voter).is_some_and(|it| !is_known(state, it));
+        state.membership().has_witnesses() && state.membership().full_voters().any(is_awaited)
     }
 
     /// Whether a full voter lacks entries that this node is sending to it.
@@ -165,6 +170,11 @@ fn within_budget(state: &NodeState, held: LogIndex) -> LogIndex {
 /// The size of compacted entries is not known.
 fn is_worth_sending(state: &NodeState, sent: LogIndex, next: LogIndex) -> bool {
     sent < state.log().base().index || sent < next && state.compaction().is_step(sent, next)
+}
+
+/// A new leader gives each follower an election timeout to tell what it holds.
+fn is_known(state: &NodeState, progress: &Progress) -> bool {
+    progress.match_index > LogIndex::ZERO || !takes_entries(state, progress)
 }
 
 fn takes_entries(state: &NodeState, progress: &Progress) -> bool {
