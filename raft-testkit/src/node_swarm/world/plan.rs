@@ -63,9 +63,11 @@ impl WorldPlan {
     }
 
     /// Whether it has a feature, or a step of a kind. They have the names in [`pairs`](super::WorldStatistics::pairs).
+    /// A plan in which `may_stop` is asked after each fault has `questions`.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.setup.features().any(|it| it == name)
+            || self.has_questions && name == "questions"
             || self.steps.iter().any(|it| format!("{:?}", it.kind) == name)
     }
 

@@ -273,7 +273,7 @@ async fn abort_all(world: &World, healthy: &BTreeSet<NodeId>) {
 /// Returns when no removed member takes itself for one, although it works and is linked to a healthy member.
 async fn tell_the_removed(world: &World, healthy: &BTreeSet<NodeId>) {
     let is_unaware = |member: &NodeHandle| {
-        let Identity { node, group, .. } = member.identity();
+        let Identity { node, group, incarnation, .. } = member.identity();
         let (machine, possible) = (world.machines.get(node), world.memberships(group));
         let own = member.membership().borrow().membership.clone();
         // A single node has the addresses of its own members only.
@@ -285,6 +285,8 @@ async fn tell_the_removed(world: &World, healthy: &BTreeSet<NodeId>) {
         !possible.is_empty()
             && !possible.iter().any(|it| it.contains(node))
             && own.contains(node)
+            // A successor that has not seen its admission knows that it is no member yet.
+            && own.incarnation(node).is_none_or(|it| it == incarnation)
             && member.history_now().removal.is_none()
             && !world.ledger().state().facts.merged.contains(&group)
             && !(world.is_absent(node) || machine.hangs() || machine.faults().free_bytes == Some(0))
