@@ -47,6 +47,13 @@ fn decommission_gives_no_vote_to_a_successor_that_is_not_pinned() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The only permit of a host is taken by a snapshot of a leader that is then paused for good.
+#[test]
+fn snapshot_of_a_paused_sender_does_not_keep_the_next_one_out() {
+    let plan = WorldPlan::read(&mut &include_bytes!("paused_sender.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 #[test]
 fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();

@@ -26,6 +26,8 @@ use crate::trace::record::{Loss, RecordKind};
 const CHUNK_BYTES: u32 = 256;
 /// One transfer in so many is as slow as that of a large state: the log outgrows its limit meanwhile.
 const TRANSFERS_TO_SLOW: u64 = 4;
+/// As over QUIC, a receiver gives up a transfer whose sender has sent no chunk for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Connects the nodes of a run.
 pub(super) struct Network {
@@ -75,6 +77,7 @@ enum NetworkEvent {
     HostMessage { from: NodeId, to: NodeId, payload: Bytes },
     Notice(Notice),
     Dials { node: NodeId, start: u64, dial: Dial },
+    ChunkIsOverdue { link: (NodeId, NodeId), number: u64, offset: u64 },
 }
 
 /// Why a process dials.
@@ -152,6 +155,12 @@ impl Network {
                 }
             }
             NetworkEvent::Dials { node, start, dial } => self.dial(node, start, dial),
+            NetworkEvent::ChunkIsOverdue { link, number, offset } => {
+                let mut state = self.state();
+                if let Some(current) = state.transfers.get_mut(&link) {
+                    current.into.take_if(|it| (current.number, it.offset) == (number, offset));
+                }
+            }
             NetworkEvent::Notice(notice) => {
                 self.inbox(notice.at).into_iter().for_each(|inbox| notice.deliver(&*inbox));
             }
@@ -405,8 +414,10 @@ impl Network {
         }
     }
 
-    /// Keeps the receiving end of a transfer, until the transfer ends or a process of it does.
+    /// Keeps the receiving end of a transfer, until the transfer ends or stalls, or a process of it ends.
     fn hold(&self, link: (NodeId, NodeId), number: u64, into: Reception) {
+        let overdue = NetworkEvent::ChunkIsOverdue { link, number, offset: into.offset };
+        self.add(self.shared.elapsed() + STALL_TIMEOUT, overdue);
         if let Some(current) = self.state().transfers.get_mut(&link)
             && current.number == number
         {
