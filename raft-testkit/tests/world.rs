@@ -109,6 +109,20 @@ fn program_prints_the_plan_of_a_seed() {
 }
 
 #[test]
+#[cfg(feature = "cli")]
+fn program_seeks_missing_pairs_in_later_seeds_and_fails_if_some_remain() {
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+    let printed =
+        program.args(["swarm", "--world", "--seeds", "0..10", "--pairs"]).output().unwrap();
+    let error = String::from_utf8(printed.stderr).unwrap();
+    assert!(!printed.status.success() && error.contains("pairs did not occur"), "{error}");
+    let lines = String::from_utf8(printed.stdout).unwrap();
+    let missing = lines.lines().filter(|it| it.trim_start().starts_with("0 ") && it.contains(": "));
+    let of_range = WorldSwarm::of_seeds(0..10).run().pairs();
+    assert!(missing.count() < of_range.iter().filter(|it| it.1 == 0).count());
+}
+
+#[test]
 fn wrong_plan_is_refused_with_its_line() {
     let text = text_of(&WorldPlan::of_seed(0));
     let first = text.lines().next().unwrap();

@@ -5,11 +5,16 @@ use std::ops::Range;
 use std::path::Path;
 use std::process::ExitCode;
 
-use raft_testkit::node_swarm::{WorldPlan, WorldSwarm};
+use raft_testkit::node_swarm::{WorldFailure, WorldPlan, WorldSwarm};
 use raft_testkit::trace::files;
 
 use super::error::CommandError;
 use super::output;
+
+/// For the pairs that are missing, it adds at most one run to so many.
+const RUNS_PER_FURTHER_RUN: u64 = 10;
+/// It reads at most so many plans to find one such run.
+const PLANS_PER_FURTHER_RUN: u64 = 1_000;
 
 /// With `shows_pairs` it fails if a feature and a fault have not met.
 pub(super) fn search(
@@ -17,8 +22,9 @@ pub(super) fn search(
     shows_pairs: bool,
     shrinks: bool,
 ) -> Result<ExitCode, CommandError> {
-    let (statistics, failure) = WorldSwarm::of_seeds(seeds).search();
-    if let Some(failure) = failure {
+    let (statistics, failure) = WorldSwarm::of_seeds(seeds.clone()).search();
+    let mut pairs = if shows_pairs { statistics.pairs() } else { Vec::new() };
+    if let Some(failure) = failure.or_else(|| seek_missing(&mut pairs, &seeds)) {
         let failure = if shrinks { failure.shrink() } else { failure };
         let plan = failure
             .save()
@@ -29,7 +35,6 @@ pub(super) fn search(
         ));
         return Ok(ExitCode::FAILURE);
     }
-    let pairs = if shows_pairs { statistics.pairs() } else { Vec::new() };
     let lines: String = pairs.iter().map(|(pair, count)| format!("{count:>12} {pair}\n")).collect();
     output::print(&format!("{statistics}{lines}")).map_err(CommandError::Output)?;
     let missing = Vec::from_iter(pairs.iter().filter(|it| it.1 == 0).map(|it| it.0.as_str()));
@@ -42,6 +47,28 @@ pub(super) fn search(
         missing[0]
     ));
     Ok(ExitCode::FAILURE)
+}
+
+/// Runs later seeds whose plans have a missing pair. Whether the rarest pairs are among some seeds is a matter of luck.
+fn seek_missing(pairs: &mut [(String, u64)], seeds: &Range<u64>) -> Option<WorldFailure> {
+    let mut runs_left = seeds.end.saturating_sub(seeds.start) / RUNS_PER_FURTHER_RUN;
+    let end = seeds.end.saturating_add(runs_left.saturating_mul(PLANS_PER_FURTHER_RUN));
+    for seed in seeds.end..end {
+        let mut missing = pairs.iter().filter(|it| it.1 == 0).peekable();
+        if runs_left == 0 || missing.peek().is_none() {
+            break;
+        }
+        let plan = WorldPlan::of_seed(seed);
+        if missing.any(|(pair, _)| pair.split(": ").all(|name| plan.has(name))) {
+            runs_left -= 1;
+            let further = match WorldSwarm::carry_out(plan) {
+                Ok(statistics) => statistics.pairs(),
+                Err(failure) => return Some(*failure),
+            };
+            pairs.iter_mut().zip(further).for_each(|(sum, (_, count))| sum.1 += count);
+        }
+    }
+    None
 }
 
 pub(super) fn print_plan(seed: u64) -> Result<ExitCode, CommandError> {
