@@ -76,14 +76,11 @@ impl Replacement {
                 return Next::Change(change);
             }
             let reached = position_of(parts, group, raft, to.node);
-            let committed = raft.commit_index_seen.max(raft.membership_version);
-            let time_max = parts.settings.election_timeout_min;
+            let log = (raft.commit_index_seen, raft.membership_version);
             // A new leader may not have met the successor, and would give the vote to any disk with its id.
             let is_pinned = raft.membership.incarnation(to.node).is_some();
-            // It may have been removed and added again during the round. Until it has that addition, its host may delete it.
-            let knows_membership = reached.stored >= raft.membership_version;
-            let has_caught_up = self.has_caught_up(to.node, reached, committed, time_max);
-            if !(has_caught_up && is_pinned && knows_membership) {
+            let time_max = parts.settings.election_timeout_min;
+            if !(self.has_caught_up(to.node, reached, log, time_max) && is_pinned) {
                 return Next::Probe(to.node);
             }
         }
@@ -104,7 +101,7 @@ impl Replacement {
         &mut self,
         node: NodeId,
         reached: Position,
-        committed: LogIndex,
+        (committed, membership_version): (LogIndex, LogIndex),
         time_max: Duration,
     ) -> bool {
         self.round.take_if(|it| it.node != node);
@@ -114,8 +111,11 @@ impl Replacement {
             round.keeps_target |=
                 round.has_target && (is_stored || reached.applied > round.applied);
             round.applied = round.applied.max(reached.applied);
-            return is_stored && reached.applied >= round.end.applied;
+            // It may have been removed and added again during the round. Until it has that addition, its host may delete it.
+            let knows_membership = reached.stored >= membership_version;
+            return is_stored && knows_membership && reached.applied >= round.end.applied;
         }
+        let committed = committed.max(membership_version);
         // The answer is older than the new round, and its host may have failed since.
         let kept = self.round.filter(|it| it.keeps_target);
         let target = kept.map_or(committed, |it| it.end.applied);
@@ -196,8 +196,8 @@ mod tests {
         let (mut replacement, mut verdicts) = (Replacement::default(), [false; N]);
         for ((round, verdict), (stored, applied)) in (1..).zip(&mut verdicts).zip(answers) {
             let reached = Position { stored: LogIndex(stored), applied: LogIndex(applied) };
-            let mut look =
-                || replacement.has_caught_up(NodeId(4), reached, LogIndex(100 * round), TIMEOUT);
+            let log = (LogIndex(100 * round), LogIndex(1));
+            let mut look = || replacement.has_caught_up(NodeId(4), reached, log, TIMEOUT);
             assert!(!look(), "an answer from before the round counts");
             *verdict = look();
             advance(2 * TIMEOUT).await;
@@ -217,6 +217,17 @@ mod tests {
     async fn entries_that_arrive_during_a_restore_have_to_be_applied() {
         let answers = [(100, 0), (200, 0), (300, 100), (400, 300)];
         assert_eq!(rounds(answers).await, [false, false, false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn successor_that_is_added_again_during_a_round_has_to_store_that_addition() {
+        let mut replacement = Replacement::default();
+        let mut look = |stored, committed, version| {
+            let reached = Position { stored: LogIndex(stored), applied: LogIndex(stored) };
+            let log = (LogIndex(committed), LogIndex(version));
+            replacement.has_caught_up(NodeId(4), reached, log, TIMEOUT)
+        };
+        assert_eq!([look(0, 10, 10), look(11, 12, 12), look(12, 12, 12)], [false, false, true]);
     }
 
     #[tokio::test(start_paused = true)]
