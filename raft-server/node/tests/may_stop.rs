@@ -323,3 +323,41 @@ fn leader_that_is_to_stop_is_asked_again_while_the_answer_waits_for_a_disk() {
     let verdict = c.block_on(verdict);
     assert!(verdict.answer == No && verdict.reason.contains("3 of 4"), "{verdict}");
 }
+
+/// Nodes 2, 3 and 4 remain. They are a quorum of five voters, but not of six.
+#[test]
+fn leader_that_is_unfit_is_asked_again_while_the_answer_waits_for_a_disk() {
+    let (mut c, leader) = led(nodes(6).config(|it| *it = raft_server_node::Node::settings()));
+    let change = |c: &mut Nodes, change| {
+        c.block_on(leader.change_membership_within(change, None, LONG)).unwrap();
+    };
+    change(&mut c, MembershipChange::Demote { node: NodeId(6) });
+    c.apply_by_hand(1);
+    let _ = c.propose(1, "a");
+    c.run_for(Duration::from_secs(2));
+    c.disk_by_hand(2);
+    let mut verdict = Box::pin(leader.may_stop(NodeId(5)));
+    assert!(c.block_on(async { timeout(A_WHILE / 5, &mut verdict).await }).is_err());
+    c.promote(1, 6);
+    c.deliver_all();
+    c.cut_off(6);
+    c.disk_at_once(2);
+    let verdict = c.block_on(verdict);
+    assert!(verdict.answer == No && verdict.reason.contains("4 of 6"), "{verdict}");
+}
+
+/// Node 4 completes the first write and hangs at the second. Node 5 is late for the first.
+#[test]
+fn voter_that_was_too_slow_for_the_first_write_counts_with_the_second() {
+    let (mut c, leader) = led(nodes(5).config(|it| *it = raft_server_node::Node::settings()));
+    c.run_for(LONG);
+    [4, 5].into_iter().for_each(|node| c.disk_by_hand(node));
+    let mut verdict = Box::pin(leader.may_stop(NodeId(1)));
+    assert!(c.block_on(async { timeout(2 * A_WHILE, &mut verdict).await }).is_err());
+    c.disk_at_once(4);
+    c.disk_by_hand(4);
+    assert!(c.block_on(async { timeout(A_WHILE, &mut verdict).await }).is_err());
+    c.disk_at_once(5);
+    let verdict = c.block_on(verdict);
+    assert!(verdict.is_yes() && verdict.reason.contains("2, 3 and 5"), "{verdict}");
+}

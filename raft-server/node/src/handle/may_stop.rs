@@ -99,34 +99,38 @@ impl NodeHandle {
     /// A disk that hangs shows only in a write, and an idle cluster makes none. So a member that is to remain counts only
     /// once it has completed one. A yes does not wait for the disks that it does not need.
     async fn judge_with_disks(&self, evidence: &mut StopEvidence, node: NodeId) -> StopVerdict {
-        // What a leader says of the others must be as recent, also if it is the one to stop.
-        let fit = evidence.members.iter().filter(|&(&it, said)| {
-            said.unfitness.is_none() && (it != node || said.leading.is_some())
-        });
+        let may_remain = |member, said: &MemberEvidence| member != node && said.unfitness.is_none();
+        // What a leader says of the others must be as recent, also if it is unfit or the one to stop.
+        let matters =
+            |member, said: &MemberEvidence| may_remain(member, said) || said.leading.is_some();
         // Each with its writes, until it has completed another. It is still asked then, for it may fail during the wait.
+        let asked = evidence.members.iter().filter(|&(&it, said)| matters(it, said));
         let mut asked =
-            Vec::from_iter(fit.map(|(&it, said)| (it, (it != node).then_some(said.writes))));
+            Vec::from_iter(asked.map(|(&it, said)| (it, (it != node).then_some(said.writes))));
         let (deadline, mut pause) = (Instant::now() + WRITE_TIME_MAX, Duration::from_millis(1));
         loop {
             let mut later = self.inquire(&asked, RESPONSE_TIME_MAX).await.members;
             asked.retain_mut(|(member, writes)| {
-                let Some(mut said) = later.remove(member) else {
+                let Some(said) = later.remove(member) else {
                     evidence.members.remove(member);
                     return false;
                 };
                 // The count is lower after a restart.
-                let before = writes.replace(said.writes);
-                let is_fit = said.unfitness.is_none();
-                let is_writing = is_fit && *writes <= before;
-                *writes = writes.filter(|_| is_writing);
-                if is_writing {
-                    said.unfitness = Some("its disk completes no write".to_owned());
-                }
+                *writes = Some(said.writes).filter(|&it| Some(it) <= *writes);
+                let is_asked_again = matters(*member, &said);
                 evidence.members.insert(*member, said);
-                is_fit
+                is_asked_again
             });
-            let is_last = asked.iter().all(|it| it.1.is_none()) || Instant::now() >= deadline;
-            let verdict = self.judge_with_links(evidence.clone(), node).await;
+            let (mut proven, mut is_last) = (evidence.clone(), true);
+            for (member, _) in asked.iter().filter(|it| it.1.is_some()) {
+                if let Some(said) =
+                    proven.members.get_mut(member).filter(|it| it.unfitness.is_none())
+                {
+                    said.unfitness = Some("its disk completes no write".to_owned());
+                    is_last = Instant::now() >= deadline;
+                }
+            }
+            let verdict = self.judge_with_links(proven, node).await;
             if verdict.is_yes() || is_last {
                 return verdict;
             }
