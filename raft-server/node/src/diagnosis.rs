@@ -76,13 +76,15 @@ pub(crate) fn evidence(shared: &Shared, status: &PublishedStatus) -> MemberEvide
     let findings = findings(shared, &vitals);
     let unfit = problems(shared, &findings).into_iter().find(|it| it.kind.makes_unfit());
     let leaves = shared.is_leaving() || shared.health.get() == Health::Leaving;
+    let leaves = leaves.then(|| Health::Leaving.to_string());
+    let withdrawn = status.is_withdrawn.then(|| "it has just withdrawn as the leader".to_owned());
     let unconnected = findings.iter().filter_map(|found| {
         if let HostFinding::PeerUnconnected { node, .. } = found { Some(*node) } else { None }
     });
     MemberEvidence {
         term: status.raft.term,
         leader: status.leader_in_contact,
-        unfitness: unfit.map(|it| it.text).or_else(|| leaves.then(|| Health::Leaving.to_string())),
+        unfitness: unfit.map(|it| it.text).or(leaves).or(withdrawn),
         unconnected: unconnected.collect(),
         leading: (status.raft.role == RoleKind::Leader).then(|| leader_evidence(status, vitals)),
         writes: shared.counters.persists.get(),

@@ -110,6 +110,8 @@ pub(crate) struct PublishedStatus {
     is_restoring: bool,
     /// Its health shows only the worse level, and a host may drain for days.
     pub(crate) stalls_while_leaving: bool,
+    /// Whether it accepts no leadership for now, because it has served nobody as the leader.
+    pub(crate) is_withdrawn: bool,
     /// Set at a leader that has long committed none of its entries: the voters that are low on space.
     pub(crate) stalled_commit: Option<Vec<NodeId>>,
     is_witness: bool,
@@ -318,6 +320,7 @@ impl PublishedStatus {
             is_storage_stalled: core.is_storage_stalled(),
             is_restoring: core.restoring_to().is_some(),
             stalls_while_leaving: false,
+            is_withdrawn: false,
             stalled_commit: None,
             is_witness: core.config().is_witness(),
             at: Instant::now(),

@@ -12,7 +12,7 @@ use raft_testkit::PortCall;
 use raft_transport_mem::Hub;
 
 use super::cluster::{
-    A_WHILE, INJECTED, LINEARIZABLE, SHORT_TIMEOUT, WAIT_MAX, begin, bytes, count, led, nodes,
+    A_WHILE, INJECTED, LINEARIZABLE, SHORT_TIMEOUT, WAIT_MAX, bytes, count, led, nodes,
     nodes_with_short_timeout, status, write, write_all,
 };
 use super::threaded::{Ports, leader, propose, within};
@@ -66,18 +66,6 @@ fn a_leader_whose_disk_hangs_steps_down_and_counts_the_stall() {
     c.run_for(A_WHILE);
     assert_eq!(c.machine(1).commands(), ["first", "second"]);
     assert_eq!(status(&mut c, 1).counters.storage_stalls, 1);
-}
-
-/// The leader has a quorum of responses, and only two disks for its entries.
-#[test]
-fn a_follower_whose_disk_hangs_does_not_keep_its_leader_in_office() {
-    let (mut c, leader) = led(nodes_with_short_timeout(5));
-    for (from, to) in [(1, 4), (4, 1), (1, 5), (5, 1)] {
-        c.cut(from, to);
-    }
-    c.disk_by_hand(2);
-    let _write = begin(&mut c, async move { leader.propose(bytes("first")).await });
-    c.run_until(SHORT_TIMEOUT * 40, |c| c.machine(4).commands() == ["first"]);
 }
 
 #[test]

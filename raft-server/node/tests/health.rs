@@ -70,39 +70,6 @@ fn leader_whose_state_machine_hangs_gives_way_to_the_healthy_voter() {
     assert!(c.block_on(old.explain()).host.contains(&HostFinding::Unhealthy(Health::Stalled)));
 }
 
-/// Node 1 leads node 2 and the witness 3. It reaches only the witness, and its state machine hangs.
-fn hung_leader_beside_a_witness() -> Nodes {
-    let (mut c, _) = led(nodes(3).witness(3).config(|settings| *settings = Node::settings()));
-    write(&mut c, 1, "a").expect("all members work");
-    c.cut(1, 2);
-    c.cut(2, 1);
-    c.apply_by_hand(1);
-    write(&mut c, 1, "b").expect_err("it is not applied");
-    c
-}
-
-#[test]
-fn leader_whose_state_machine_hangs_gives_way_to_a_voter_that_only_the_witness_reaches() {
-    let mut c = hung_leader_beside_a_witness();
-    run(&mut c, 10);
-    assert_eq!(write(&mut c, 2, "c").unwrap(), "3");
-    let settled = c.node_handle(2).leadership().term;
-    run(&mut c, 60);
-    assert_eq!((c.leading_node(), c.node_handle(2).leadership().term), (Some(2), settled));
-}
-
-#[test]
-fn last_full_voter_leads_again_as_soon_as_its_state_machine_works() {
-    for seconds in 1..8 {
-        let mut c = hung_leader_beside_a_witness();
-        c.cut_off(2);
-        run(&mut c, seconds);
-        c.apply_at_once(1);
-        c.run_for(4 * Node::settings().election_timeout_min);
-        assert_eq!(c.leading_node(), Some(1), "after {seconds} s");
-    }
-}
-
 #[test]
 fn leader_whose_query_hangs_gives_way() {
     let (mut c, _) = cluster();

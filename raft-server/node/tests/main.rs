@@ -44,5 +44,6 @@ mod threaded;
 mod threads;
 mod transfer;
 mod typed;
+mod withdrawal;
 mod witness_space;
 mod witnesses;

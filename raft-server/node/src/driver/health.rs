@@ -5,16 +5,12 @@
 //! of health. A leader that is not healthy finds the best health among the voters. If that is better than its own, it
 //! transfers its leadership. If no voter is healthy, it tells the followers the best health, and those that have it stop
 //! declining. So a node moves its leadership by itself only to a healthier one.
-//!
-//! A witness is no target of a transfer, but keeps a leader in office. So a leader whose state machine hangs, and that reaches
-//! no other full voter, withdraws: it steps down and ignores its peers for a while, in which the others can elect a leader.
 
 use std::time::Duration;
 
 use raft_core::recording::Note;
 use raft_core::{
-    Body, DeclineReason, Finding, FollowerFinding, FollowerNeed, Incarnation, Input, Message,
-    NodeId, RoleKind, Rpc, TimeoutNowResponse, Timestamp,
+    Body, DeclineReason, Incarnation, Input, Message, NodeId, RoleKind, Rpc, TimeoutNowResponse,
 };
 
 use super::cycle::Driver;
@@ -23,19 +19,13 @@ use crate::mailbox::{Arrivals, HealthMessage, HostMessage};
 use crate::observation::health::Health;
 
 /// The name by which log filters select this file.
-const TARGET: &str = "raft_server::node::driver::health";
+pub(super) const TARGET: &str = "raft_server::node::driver::health";
 
 /// How often a node asks for the free space of its disk.
 pub(super) const SPACE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Each transfer that fails holds up the writes, so the pause before the next one doubles, so many times.
-const DOUBLINGS_MAX: u32 = 4;
-
-/// A follower whose log has completed no write for so many stall timeouts ignores its leader.
-const STALLS_BEFORE_SILENCE: u32 = 4;
-
-/// A withdrawal ends after so many election timeouts: another full voter may need entries that only this node has.
-const WITHDRAWAL_TIMEOUTS: u32 = 10;
+pub(super) const DOUBLINGS_MAX: u32 = 4;
 
 impl Driver {
     /// Finds the health of this node. Comes after the completions of a cycle, and before its messages.
@@ -49,10 +39,7 @@ impl Driver {
         let unchanged = self.health.waiting.filter(|&(before, _)| before == steps && !has_paused);
         self.health.waiting = waits.then(|| unchanged.unwrap_or((steps, self.now)));
         self.health.watch_commits(&self.core, self.now, has_paused);
-
-        if !self.is_machine_stalled() {
-            self.health.withdrawn_until = Timestamp(0);
-        }
+        self.examine_withdrawal();
 
         let is_draining = self.schedule.as_ref().is_some_and(|schedule| schedule.is_draining());
         let own = if is_draining || self.shared.is_leaving() {
@@ -75,16 +62,21 @@ impl Driver {
         self.health.stalled_for(self.now) >= self.core.config().stall_timeout()
     }
 
+    /// Whether the state machine has made no progress for longer than any command may take.
+    pub(super) fn is_machine_hung(&self) -> bool {
+        let stall_timeout = self.core.config().stall_timeout();
+        let hang_time = self.requests.time_max().max(stall_timeout.saturating_mul(2));
+        self.health.stalled_for(self.now) >= hang_time
+    }
+
     /// Tells the leader of the health of this node, and declines to lead. Returns false if the core must not get the
     /// message, because it requests a campaign or a response that would mislead.
     pub(super) fn screen_for_health(&mut self, message: &Message) -> bool {
-        if matches!(message.body(), Body::AppendEntries(_)) && self.stores_nothing() {
-            return false;
-        }
-        if self.health.own == Health::Healthy {
+        let is_withdrawn = self.is_withdrawn();
+        if self.health.own == Health::Healthy && !is_withdrawn {
             return true;
         }
-        if self.now < self.health.withdrawn_until {
+        if is_withdrawn && matches!(message.body(), Body::PreVoteResponse(_)) {
             return false;
         }
         let (leader, identity) = (message.from, self.shared.identity);
@@ -100,23 +92,12 @@ impl Driver {
         // A witness declines only to shed its log. Any full member serves more than a witness that leads.
         let declines = !self.shared.is_witness
             && !self.core.membership().is_witness(leader)
-            && self.health.declines(leader, &self.core, self.now);
+            && self.health.declines(leader, &self.core, self.now)
+            || is_withdrawn;
         if declines {
             self.decline(leader, Some(message.from_incarnation), DeclineReason::StorageStalled);
         }
         !(declines && is_request)
-    }
-
-    /// A follower that stores nothing must not keep its leader in office: that leader may reach too few other voters to commit,
-    /// while these could elect another one. Where they are no quorum, its responses at least keep reads going.
-    fn stores_nothing(&self) -> bool {
-        let own = self.shared.identity.node;
-        let time_max = self.core.config().stall_timeout().saturating_mul(STALLS_BEFORE_SILENCE);
-        self.core.is_storage_stalled()
-            && self.has_timers()
-            && self.core.membership().is_voter(own)
-            && self.core.membership().is_quorum(|it| it != own && Some(it) != self.core.leader())
-            && self.core.status().storage_waiting > time_max
     }
 
     /// Sends the leader of this term what a node responds that does not campaign.
@@ -144,16 +125,24 @@ impl Driver {
     /// Takes the messages about health. A leader that is not healthy compares itself with the other voters.
     pub(super) fn step_health(&mut self, arrivals: &mut Arrivals) {
         for (from, message) in arrivals.health_messages.drain(..) {
-            let membership = self.core.membership();
-            self.health.heard.retain(|&(node, ..)| node != from && membership.contains(node));
-            self.health.heard.push((from, message, self.now));
+            if let HealthMessage::Search(search) = message {
+                self.on_search(from, search);
+            } else {
+                self.health.on_heard(from, message, &self.core, self.now);
+            }
         }
         // During a sleep no follower seems to keep up.
         let leads = self.core.role() == RoleKind::Leader && !self.is_resting();
-        if self.health.own == Health::Healthy || !leads {
+        if leads && self.health.own != Health::Healthy && self.has_healthier_follower() {
+            self.give_way();
+        } else {
             self.health.giving_way = None;
-            return;
+            self.seek_voters();
         }
+    }
+
+    /// Also tells the voters the best health among them, if none is healthy.
+    fn has_healthier_follower(&mut self) -> bool {
         let of_others = self.health.best_of_others(&self.core, self.now);
         let best = of_others.into_iter().fold(self.health.own, Ord::min);
         self.shared.best_health.send_if_modified(|known| std::mem::replace(known, best) != best);
@@ -163,50 +152,11 @@ impl Driver {
                 self.tell(voter, HealthMessage::Best(best));
             }
         }
-        if best < self.health.own && self.has_timers() {
-            self.give_way();
-        } else if self.is_machine_stalled() && self.may_hinder_an_election() {
-            self.withdraw();
-        } else {
-            self.health.giving_way = None;
-        }
-    }
-
-    /// Whether only witnesses keep this leader in office, while the other voters would be a quorum.
-    fn may_hinder_an_election(&self) -> bool {
-        let (own, membership) = (self.shared.identity.node, self.core.membership());
-        let has_successor = membership.full_voters().any(|it| it != own);
-        // Without pre-votes, its campaigns would depose the successor.
-        if !(membership.has_witnesses() && has_successor && self.core.config().pre_vote) {
-            return false;
-        }
-        let findings = self.core.explain(self.now).findings;
-        let is_silent = |voter| {
-            findings.iter().any(|it| {
-                matches!(*it, Finding::Followers(FollowerFinding::Behind {
-                    node, need: FollowerNeed::Unreachable { .. }, ..
-                }) if node == voter)
-            })
-        };
-        membership.is_quorum(|it| it != own)
-            && membership.full_voters().all(|it| it == own || is_silent(it))
-    }
-
-    fn withdraw(&mut self) {
-        if self.is_time_to_give_way(true) {
-            let time = self.core.election_timeout_min().saturating_mul(WITHDRAWAL_TIMEOUTS);
-            self.health.withdrawn_until = self.now.after(time);
-            tracing::info!(
-                target: TARGET,
-                "this node steps down, so that the witness can elect another full member: {}",
-                Health::Stalled
-            );
-            self.step(Input::StepDown);
-        }
+        best < self.health.own && self.has_timers()
     }
 
     fn give_way(&mut self) {
-        if self.is_time_to_give_way(self.health.own == Health::Stalled) {
+        if self.is_time_to_give_way() {
             tracing::info!(target: TARGET, "this node transfers its leadership: {}", self.health.own);
             self.core.note(self.now, Note::GivesWay(self.health.own.to_string()));
             let id = self.requests.unused_id();
@@ -216,11 +166,10 @@ impl Driver {
 
     /// Whether the reason to give way has lasted for a while: a voter that is about to have the same trouble, such as the
     /// same long command, has said so by then. A yes counts as an attempt.
-    fn is_time_to_give_way(&mut self, is_for_a_stall: bool) -> bool {
-        let (now, stall_timeout) = (self.now, self.core.config().stall_timeout());
-        let (wait, is_certain) = if is_for_a_stall {
-            let hang_time = self.requests.time_max().max(stall_timeout.saturating_mul(2));
-            (stall_timeout, self.health.stalled_for(now) >= hang_time)
+    fn is_time_to_give_way(&mut self) -> bool {
+        let now = self.now;
+        let (wait, is_certain) = if self.health.own == Health::Stalled {
+            (self.core.config().stall_timeout(), self.is_machine_hung())
         } else {
             (self.core.election_timeout_min().saturating_mul(2), true)
         };
@@ -244,15 +193,15 @@ impl Driver {
             return schedule.is_low_on_space();
         }
         let Some(snapshots) = self.snapshots.shared() else { return false };
-        if self.health.space_asked_at.is_none_or(|at| self.now.since(at) >= SPACE_INTERVAL) {
-            self.health.space_asked_at = Some(self.now);
+        if self.now >= self.health.next_space_check {
+            self.health.next_space_check = self.now.after(SPACE_INTERVAL);
             snapshots.ask_for_space();
         }
         snapshots.is_low_on_space()
     }
 
     /// Without host messages a leader takes every voter for healthy, and those that are not healthy decline.
-    fn tell(&self, to: NodeId, message: HealthMessage) {
+    pub(super) fn tell(&self, to: NodeId, message: HealthMessage) {
         let _ = self.transport.send_to_host(to, HostMessage::Health(message).encode());
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft_core::{LogIndex, Node, NodeId, RoleKind, Timestamp};
 
+use super::withdrawal::Withdrawal;
 use crate::mailbox::HealthMessage;
 use crate::observation::health::Health;
 
@@ -19,15 +20,14 @@ pub(super) struct HealthWatch {
     pub(super) waiting: Option<(u64, Timestamp)>,
     /// The commit index, and since when this node has led and waited for a higher one.
     uncommitted: (LogIndex, Timestamp),
-    pub(super) space_asked_at: Option<Timestamp>,
+    pub(super) next_space_check: Timestamp,
     /// The last message of each member, and its time.
-    pub(super) heard: Vec<(NodeId, HealthMessage, Timestamp)>,
+    heard: Vec<(NodeId, HealthMessage, Timestamp)>,
     /// When this node last told the others, as a follower or as a leader.
     pub(super) told_at: Option<Timestamp>,
-    /// While this node leads and a healthier voter exists, or may exist out of its reach.
+    /// While this node leads and a healthier voter exists.
     pub(super) giving_way: Option<Box<GivingWay>>,
-    /// Until then it ignores the messages of its peers.
-    pub(super) withdrawn_until: Timestamp,
+    pub(super) withdrawal: Option<Box<Withdrawal>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,9 +38,9 @@ pub(super) struct GivingWay {
 }
 
 impl HealthWatch {
-    /// Whether a transfer is to come. A group must not fall asleep before it.
-    pub(super) const fn gives_way(&self) -> bool {
-        self.giving_way.is_some()
+    /// Whether this leader is to give way, or may have to. A group must not fall asleep before that.
+    pub(super) fn gives_way(&self, core: &Node) -> bool {
+        self.giving_way.is_some() || self.own == Health::Stalled && core.role() == RoleKind::Leader
     }
 
     /// For how long the state machine has had work and made no progress.
@@ -56,19 +56,40 @@ impl HealthWatch {
         }
     }
 
+    /// Whether this node has led for a while without committing any of its entries.
+    pub(super) fn is_commit_stalled(&self, core: &Node, now: Timestamp) -> bool {
+        let (index, since) = self.uncommitted;
+        index == core.commit_index()
+            && now.since(since) >= core.election_timeout_min().saturating_mul(COMMIT_TIMEOUTS_MAX)
+    }
+
     /// At a leader whose entries are not committed: the voters that have said that they are low on space.
     pub(super) fn stalled_commit(&self, core: &Node, now: Timestamp) -> Option<Vec<NodeId>> {
-        let (_, since) =
-            Some(self.uncommitted).filter(|&(index, _)| index == core.commit_index())?;
         let is_low = |&it: &NodeId| {
             self.heard_from(it, core, now) == Some(HealthMessage::Own(Health::LowOnSpace))
         };
-        (now.since(since) >= core.election_timeout_min().saturating_mul(COMMIT_TIMEOUTS_MAX))
+        self.is_commit_stalled(core, now)
             .then(|| core.membership().voters.iter().copied().filter(is_low).collect())
     }
 
+    pub(super) fn on_heard(
+        &mut self,
+        from: NodeId,
+        said: HealthMessage,
+        core: &Node,
+        now: Timestamp,
+    ) {
+        self.heard.retain(|&(node, ..)| node != from && core.membership().contains(node));
+        self.heard.push((from, said, now));
+    }
+
     /// What a member has said within the last election timeout.
-    fn heard_from(&self, node: NodeId, core: &Node, now: Timestamp) -> Option<HealthMessage> {
+    pub(super) fn heard_from(
+        &self,
+        node: NodeId,
+        core: &Node,
+        now: Timestamp,
+    ) -> Option<HealthMessage> {
         let (_, message, at) = self.heard.iter().find(|(from, ..)| *from == node)?;
         (now.since(*at) < core.election_timeout_min()).then_some(*message)
     }
@@ -90,7 +111,7 @@ impl HealthWatch {
         let keeping_up = voters.filter(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
         let health = |voter| match self.heard_from(voter, core, now) {
             Some(HealthMessage::Own(health)) => health,
-            Some(HealthMessage::Best(_)) | None => Health::Healthy,
+            Some(HealthMessage::Best(_) | HealthMessage::Search(_)) | None => Health::Healthy,
         };
         keeping_up.map(health).min()
     }
@@ -99,7 +120,7 @@ impl HealthWatch {
     pub(super) fn declines(&self, leader: NodeId, core: &Node, now: Timestamp) -> bool {
         let best = match self.heard_from(leader, core, now) {
             Some(HealthMessage::Best(best)) => best,
-            Some(HealthMessage::Own(_)) | None => Health::Healthy,
+            Some(HealthMessage::Own(_) | HealthMessage::Search(_)) | None => Health::Healthy,
         };
         self.own > best || self.own == Health::Leaving
     }

@@ -62,7 +62,7 @@ impl Driver {
     pub(super) fn scheduled_input(&mut self) -> Option<Input> {
         let has_requests = !self.requests.is_empty()
             || self.next_batch.deadline().is_some()
-            || self.health.gives_way()
+            || self.health.gives_way(&self.core)
             || self.life.is_opening();
         let (may_campaign, removal) = (self.life.may_campaign(), self.life.removal());
         let turn = Turn { now: self.now, has_requests, may_campaign, removal };

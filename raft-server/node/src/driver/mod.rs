@@ -37,6 +37,7 @@ mod surroundings;
 mod task;
 mod ticks;
 mod waiting;
+mod withdrawal;
 mod witness_space;
 
 pub(crate) use connections::Connections;

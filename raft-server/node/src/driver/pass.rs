@@ -254,6 +254,7 @@ impl Driver {
     fn is_steady(&self) -> bool {
         !self.review.is_flagged
             && self.health.own == Health::Healthy
+            && !self.health.is_commit_stalled(&self.core, self.now)
             && self.watches_leader()
             && (!self.is_resting() || self.review.covers_rests)
     }

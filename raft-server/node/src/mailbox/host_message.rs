@@ -41,13 +41,23 @@ pub(crate) enum HostMessage {
     },
 }
 
-/// Sent with the heartbeats by a node that is not healthy. It holds for an election timeout.
+/// A node that is not healthy sends one of the first two with the heartbeats. They hold for an election timeout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum HealthMessage {
     /// From a voter to its leader.
     Own(Health),
     /// From a leader to the voters: no voter that keeps up with the log is healthier than this.
     Best(Health),
+    Search(Search),
+}
+
+/// A leader asks through a follower whether a silent voter works, and the answer takes the same way back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Search {
+    pub(crate) leader: NodeId,
+    pub(crate) voter: NodeId,
+    /// In the answer: the incarnation and the health of the voter.
+    pub(crate) found: Option<(Incarnation, Health)>,
 }
 
 /// Digests of the sender's state, ascending by index. A follower sends them, and its leader responds.
@@ -204,6 +214,14 @@ mod tests {
             (HostMessage::Files(FilesMessage::Answer { id: 5, accepts: true }), vec![4, 1, 5, 1]),
             (HostMessage::Health(HealthMessage::Own(Health::Leaving)), vec![5, 0, 3]),
             (HostMessage::Health(HealthMessage::Best(Health::LowOnSpace)), vec![5, 1, 1]),
+            (
+                HostMessage::Health(HealthMessage::Search(Search {
+                    leader: NodeId(1),
+                    voter: NodeId(4),
+                    found: Some((Incarnation(9), Health::Stalled)),
+                })),
+                vec![5, 2, 1, 4, 1, 9, 2],
+            ),
         ] {
             assert_eq!(message.encode(), bytes);
             assert_eq!(HostMessage::decode(&bytes), Ok(message));

@@ -20,6 +20,7 @@ pub(crate) use arrivals::{ApplierReport, Arrivals, DeferredDigest};
 pub(crate) use deferral::Deferral;
 pub(crate) use host_message::{
     Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest, LeaderResponse,
+    Search,
 };
 pub(crate) use inquiries::Inquiry;
 pub(crate) use log_holds::{LogHold, LogHolds};

@@ -118,12 +118,7 @@ fn leader(core: &CoreView<'_>) -> Option<Problem> {
     // A leader may have removed itself, and the core records the messages of members only.
     let is_gone = is_long_silent || !core.raft.membership.contains(leader);
     (!core.has_leader_contact).then(|| {
-        let text = if is_gone && core.is_storage_stalled {
-            format!("this node stores nothing of node {leader} while its disk hangs")
-        } else {
-            format!("node {leader} is silent")
-        };
-        let text = format!("no leader is in contact: {text}");
+        let text = format!("no leader is in contact: node {leader} is silent");
         let kind = if is_gone { ProblemKind::NoLeader } else { ProblemKind::LeaderSilent };
         Problem::about(leader, kind, text)
     })
@@ -188,15 +183,25 @@ fn voters(core: &CoreView<'_>) -> impl Iterator<Item = Problem> {
         if let FollowerFinding::LostEntries { node } = *found {
             return Some(Problem::about(node, ProblemKind::VoterLostData, found.to_string()));
         }
-        let FollowerFinding::Behind { node, need: FollowerNeed::Unreachable { .. }, .. } = *found
-        else {
-            return None;
-        };
+        let node = silent_follower(finding)?;
         let text = format!("node {node} does not respond to the leader");
         Some(Problem::about(node, ProblemKind::VoterSilent, text))
     });
     let is_voter = |it: &Problem| it.node.is_some_and(|node| core.raft.membership.is_voter(node));
     wiped.chain(of_leader.filter(is_voter))
+}
+
+/// The member of which a leader has found that it does not respond.
+pub(crate) const fn silent_follower(finding: &Finding) -> Option<NodeId> {
+    let Finding::Followers(FollowerFinding::Behind {
+        node,
+        need: FollowerNeed::Unreachable { .. },
+        ..
+    }) = *finding
+    else {
+        return None;
+    };
+    Some(node)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{Identity, Membership, NodeId, RoleKind};
+use raft_core::{Identity, NodeId, RoleKind};
 use raft_server_groups::Decommission;
 use raft_server_node::NodeHandle;
 use tokio::task::JoinSet;
@@ -13,7 +13,6 @@ use tokio::time::{sleep, timeout};
 use super::clients::{any_key, append_at_leader};
 use super::engines::KEYS;
 use super::faults::take;
-use super::kinds::Kind;
 use super::orders::replace;
 use super::plan::{Step, WorldPlan};
 use super::setup::Deployment;
@@ -180,7 +179,7 @@ fn freeze(
         }
     }
     if has_bridge || world.shared.one_in(2) {
-        cut(world, &outside, lasting, has_bridge);
+        cut(world, &outside, has_bridge);
     }
     // Members come first.
     let groups = world.groups();
@@ -196,14 +195,7 @@ fn freeze(
 
 /// Cuts about half of the links of these machines, or all to the others but those to one of them. So a leader among them may
 /// keep a part of its followers.
-fn cut(world: &World, outside: &[NodeId], lasting: &[Step], has_bridge: bool) {
-    let fills = lasting.iter().any(|it| matches!(it.kind, Kind::SmallDisk | Kind::FullDisk));
-    let is_full = |node| fills || world.machines.get(node).faults().free_bytes.is_some();
-    // A single node does not know whether another one reaches a quorum without that witness.
-    let keeps_leader = |&node: &NodeId| world.setup.is_witness(node) && is_full(node);
-    if !world.setup.deployment.has_hosts() && outside.iter().any(keeps_leader) {
-        return;
-    }
+fn cut(world: &World, outside: &[NodeId], has_bridge: bool) {
     let inside =
         Vec::from_iter(world.machines.ids().into_iter().filter(|it| !outside.contains(it)));
     let bridge = has_bridge.then(|| world.shared.random(|prng| *prng.pick(&inside)));
@@ -225,36 +217,41 @@ fn cut(world: &World, outside: &[NodeId], lasting: &[Step], has_bridge: bool) {
 
 async fn stop_leaders(world: &World, outside: Vec<NodeId>) {
     loop {
-        stop_leaders_now(world, &outside);
+        for &node in &outside {
+            let members = world.process(node).map(|it| it.members()).unwrap_or_default();
+            if members.iter().any(|it| it.leadership().role == RoleKind::Leader) {
+                world.shared.log(format_args!("node {node} leads, and is stopped for good"));
+                world.stop(node, FOR_GOOD);
+            }
+        }
         sleep(PAUSE).await;
     }
 }
 
-fn stop_leaders_now(world: &World, machines: &[NodeId]) {
-    for &node in machines {
-        let members = world.process(node).map(|it| it.members()).unwrap_or_default();
-        if members.iter().any(|it| it.leadership().role == RoleKind::Leader) {
-            world.shared.log(format_args!("node {node} leads, and is stopped for good"));
-            world.stop(node, FOR_GOOD);
-        }
-    }
-}
-
-/// A host creates its member of a child only once the parent's leader has sent it the split. If a shard without a leader
-/// waits for that, the operator ends the leadership of the other machines.
+/// A host creates its member of a child only once the parent's leader has sent it the split. If a child without a leader
+/// waits for that, the operator stops this leader.
 async fn free_children(world: Arc<World>, outside: Vec<NodeId>) {
     loop {
         sleep(WRITES_TIME_MAX / 2).await;
-        let waits = |(group, membership): &(_, Arc<Membership>)| {
-            let mut healthy = membership.voters.iter().filter(|it| !outside.contains(it));
-            let members =
-                Vec::from_iter(healthy.clone().filter_map(|&it| world.process(it)?.member(*group)));
-            healthy.nth(members.len()).is_some()
-                && members.iter().all(|it| it.leadership().leader.is_none())
-        };
-        if world.groups().iter().any(waits) {
-            world.count("children that have waited for the leader of their parent");
-            stop_leaders_now(&world, &outside);
+        let healthy = Vec::from_iter(world.intact().into_iter().filter(|it| !outside.contains(it)));
+        for (&node, key) in healthy.iter().flat_map(|it| (0..KEYS).map(move |key| (it, key))) {
+            let Some(parent) = world.member(node, key).map(|it| it.identity().group) else {
+                continue;
+            };
+            let mut others = healthy.iter().filter_map(|&it| world.member(it, key));
+            let waits = others.any(|child| {
+                child.leadership().leader.is_none()
+                    && child.committed_membership().is_voter(node)
+                    && world.machines.member(node, child.identity().group).is_none()
+            });
+            let leader = outside.iter().copied().find(|&it| {
+                let member = world.machines.member(it, parent);
+                member.is_some_and(|it| it.leadership().role == RoleKind::Leader)
+            });
+            if let Some(leader) = leader.filter(|&it| waits && !world.are_linked(it, node)) {
+                world.count("children that have waited for the leader of their parent");
+                world.stop(leader, FOR_GOOD);
+            }
         }
     }
 }

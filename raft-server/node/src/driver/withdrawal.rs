@@ -1,0 +1,151 @@
+//! A leader that serves nobody makes room for the voters that it does not reach.
+//!
+//! Responses keep a leader in office, also if they come from a voter that stores nothing, or if its own state machine hangs
+//! and only a witness is in reach. The voters that follow it then refuse every other candidate. So such a leader seeks the
+//! silent voters through the followers that store its entries. If those that answer complete a quorum, it withdraws: it steps
+//! down, and for a while only votes and stores. If they are down it stays, and reads and snapshots go on.
+
+use raft_core::recording::Note;
+use raft_core::{Input, LogIndex, NodeId, RoleKind, Timestamp};
+
+use super::cycle::Driver;
+use super::health::{DOUBLINGS_MAX, TARGET};
+use crate::mailbox::{HealthMessage, Search};
+use crate::observation::health::Health;
+use crate::observation::vitals::silent_follower;
+
+/// A withdrawal ends after so many election timeouts: the others may need entries that only this node has.
+const WITHDRAWAL_TIMEOUTS: u32 = 10;
+
+/// Exists from the first search until this node has served again.
+#[derive(Debug, Default)]
+pub(super) struct Withdrawal {
+    next_search: Timestamp,
+    /// The other voters that could elect a leader and store its entries, as far as the last search has shown.
+    voters: Vec<NodeId>,
+    /// The end of the last withdrawal, if this node has not recovered since.
+    until: Timestamp,
+    /// The commit index at the last search.
+    commit: LogIndex,
+    /// Whether the state machine hung at that time. Otherwise nothing was committed.
+    is_for_a_hang: bool,
+    /// The withdrawals that have not helped.
+    failures: u32,
+}
+
+impl Driver {
+    /// Whether this node leaves the leadership to the others.
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.health.withdrawal.as_ref().is_some_and(|it| self.now < it.until)
+    }
+
+    /// Forgets a withdrawal whose cause has ended.
+    pub(super) fn examine_withdrawal(&mut self) {
+        let Some(withdrawal) = &self.health.withdrawal else { return };
+        let has_ended = if withdrawal.is_for_a_hang {
+            !self.is_machine_stalled()
+        } else {
+            self.core.commit_index() > withdrawal.commit && !self.is_withdrawn()
+        };
+        if has_ended {
+            self.health.withdrawal = None;
+        }
+    }
+
+    /// At a leader that serves nobody, and has no healthier follower: asks for the silent voters, once in an election timeout.
+    pub(super) fn seek_voters(&mut self) {
+        let is_due = self.health.withdrawal.as_ref().is_none_or(|it| self.now >= it.next_search);
+        // Without pre-votes, its campaigns would depose the successor.
+        if !(is_due && self.serves_nobody() && self.core.config().pre_vote) {
+            return;
+        }
+        let (membership, commit) = (self.core.membership(), self.core.commit_index());
+        let findings = self.core.explain(self.now).findings;
+        let silent = findings.iter().filter_map(silent_follower);
+        let silent = Vec::from_iter(silent.filter(|&it| membership.is_voter(it)));
+        let is_stalled = self.health.is_commit_stalled(&self.core, self.now);
+        let needed = if is_stalled { commit.next() } else { commit };
+        let progress = self.core.status().progress;
+        let storing = progress.iter().filter(|it| it.1.match_index >= needed).map(|it| *it.0);
+        let voters =
+            Vec::from_iter(storing.filter(|it| membership.is_voter(*it) && !silent.contains(it)));
+        let leader = self.shared.identity.node;
+        if membership.is_quorum(|it| it == leader || voters.contains(&it) || silent.contains(&it)) {
+            for (&relay, &voter) in voters.iter().flat_map(|it| silent.iter().map(move |v| (it, v)))
+            {
+                self.tell(relay, HealthMessage::Search(Search { leader, voter, found: None }));
+            }
+        }
+        let (next_search, is_for_a_hang) =
+            (self.now.after(self.core.election_timeout_min()), self.is_machine_hung());
+        let withdrawal = self.health.withdrawal.get_or_insert_default();
+        **withdrawal = Withdrawal { next_search, voters, commit, is_for_a_hang, ..**withdrawal };
+    }
+
+    /// Passes a search on, answers it, or takes its answer. It takes two hops in each direction, and no more.
+    pub(super) fn on_search(&mut self, from: NodeId, search: Search) {
+        let (Search { leader, voter, found }, own) = (search, self.shared.identity);
+        let (origin, destination) = if found.is_some() { (voter, leader) } else { (leader, voter) };
+        if destination != own.node {
+            if from == origin {
+                self.tell(destination, HealthMessage::Search(search));
+            }
+        } else if let Some((incarnation, health)) = found {
+            if self.core.membership().incarnation(voter).is_none_or(|it| it == incarnation) {
+                self.health.on_heard(voter, HealthMessage::Own(health), &self.core, self.now);
+                self.on_voter_found(voter);
+            }
+        } else if !self.core.is_storage_stalled() {
+            let found = Some((own.incarnation, self.health.own));
+            self.tell(from, HealthMessage::Search(Search { found, ..search }));
+        }
+    }
+
+    fn serves_nobody(&self) -> bool {
+        self.core.role() == RoleKind::Leader
+            && self.has_timers()
+            && (self.is_machine_hung() || self.health.is_commit_stalled(&self.core, self.now))
+    }
+
+    fn on_voter_found(&mut self, voter: NodeId) {
+        let serves_nobody = self.serves_nobody();
+        let Some(withdrawal) = self.health.withdrawal.as_mut().filter(|_| serves_nobody) else {
+            return;
+        };
+        if withdrawal.voters.is_empty() || withdrawal.voters.contains(&voter) {
+            return;
+        }
+        withdrawal.voters.push(voter);
+        let (voters, membership) = (withdrawal.voters.clone(), self.core.membership());
+        let stalled = Some(HealthMessage::Own(Health::Stalled));
+        let can_lead = |it| {
+            voters.contains(&it) && self.health.heard_from(it, &self.core, self.now) != stalled
+        };
+        let votes = |it| it == self.shared.identity.node || voters.contains(&it);
+        if membership.is_quorum(votes) && membership.full_voters().any(can_lead) {
+            self.withdraw();
+        }
+    }
+
+    /// After each withdrawal that has not helped, this node leads for twice as long before it tries again.
+    fn withdraw(&mut self) {
+        let time = self.core.election_timeout_min().saturating_mul(WITHDRAWAL_TIMEOUTS);
+        let withdrawal = self.health.withdrawal.get_or_insert_default();
+        withdrawal.voters.clear();
+        withdrawal.until = self.now.after(time);
+        withdrawal.next_search =
+            withdrawal.until.after(time.saturating_mul(1 << withdrawal.failures));
+        withdrawal.failures = DOUBLINGS_MAX.min(withdrawal.failures + 1);
+        let cause = if withdrawal.is_for_a_hang {
+            Health::Stalled.to_string()
+        } else {
+            "the voters that it reaches commit nothing".to_owned()
+        };
+        tracing::info!(
+            target: TARGET,
+            "this node steps down, so that voters out of its reach can elect a leader: {cause}"
+        );
+        self.core.note(self.now, Note::GivesWay(cause));
+        self.step(Input::StepDown);
+    }
+}
