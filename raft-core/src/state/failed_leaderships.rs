@@ -75,12 +75,16 @@ impl FailedLeaderships {
         self.leader = Some((leader, now));
     }
 
+    /// The failures of a voter since it last led for long.
+    pub(crate) fn of(&self, voter: NodeId) -> u32 {
+        self.failures.get(&voter).copied().unwrap_or_default()
+    }
+
     /// How long a voter is preferred before the leader gives way to it. The time doubles with each
     /// failure of this voter to lead, up to 64 times: every further one would cost the cluster another
     /// leader.
     pub(crate) fn time_until_preferred_leads(&self, voter: NodeId, config: &Config) -> Duration {
-        let failures = self.failures.get(&voter).copied().unwrap_or_default();
         let stable = config.election_timeout_min.saturating_mul(STABLE_TIMEOUTS);
-        stable.saturating_mul(1 << failures)
+        stable.saturating_mul(1 << self.of(voter))
     }
 }

@@ -104,6 +104,18 @@ fn transfer_without_a_target_goes_on_to_the_next_voter() {
     assert_eq!(transfer(&mut c, None), Ok(NodeId(3)));
 }
 
+/// Node 2 is preferred, so it first checks whether it reaches a quorum. It does not campaign then.
+#[test]
+fn transfer_without_a_target_goes_on_after_a_voter_that_cannot_win() {
+    let (mut c, leader) = led(nodes(5).config(|settings| *settings = Node::settings()));
+    for (from, to) in [3, 4, 5].into_iter().flat_map(|it| [(2, it), (it, 2)]) {
+        c.cut(from, to);
+    }
+    change(&mut c, MembershipChange::SetPriority { node: NodeId(2), priority: Priority(200) });
+    c.block_on(leader.hand_over()).unwrap();
+    assert_eq!(leader.leadership().leader, Some(NodeId(3)));
+}
+
 #[test]
 fn slow_state_machine_causes_no_election() {
     let (mut c, _) = cluster();

@@ -1,5 +1,7 @@
 //! Transfer of the leadership to another voter (thesis §3.10).
 
+use core::cmp::Reverse;
+
 use super::replication::Replication;
 use crate::effect::{Outcome, Refusal};
 use crate::event::{Event, TransferFailure};
@@ -157,8 +159,8 @@ impl LeadershipTransfer {
     }
 }
 
-/// The requested target, or of all possible ones the one with the highest match index, and of
-/// several the one with the lowest id. A target without recent contact would make this node refuse
+/// The requested target, or of all possible ones the one with the highest match index. Of several it is the one
+/// that has failed least often, and then the one with the lowest id. A target without recent contact would make this node refuse
 /// proposals for an election timeout and fail; one that cannot lead would decline.
 fn select_target(
     state: &NodeState,
@@ -179,7 +181,8 @@ fn select_target(
             && replication.has_recent_contact_with(state, voter)
             && !replication.has_declined(state, voter)
     });
-    // Of several maxima `max_by_key` returns the last.
-    let best = possible.rev().max_by_key(|&voter| replication.match_index(voter));
+    // A voter that reaches only this node would be tried again and again.
+    let failures = |it| state.has_rules_of_format_3.then(|| state.failed_leaderships.of(it));
+    let best = possible.min_by_key(|&it| (Reverse(replication.match_index(it)), failures(it)));
     best.ok_or(Refusal::NoTarget)
 }
