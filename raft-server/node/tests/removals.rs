@@ -88,6 +88,28 @@ async fn peer_that_lags_at_an_earlier_removal_proves_none() {
     assert!(tokio::time::timeout(LONG, history.wait_for(|it| it.removal.is_some())).await.is_err());
 }
 
+/// The node gets the introduction of that leader, and none of its entries.
+#[tokio::test(start_paused = true)]
+async fn addition_that_was_announced_and_lost_does_not_hide_a_removal() {
+    let mut site = three().await;
+    site.start(4, |node| node).await;
+    site.add(1, 4).await;
+    site.stop(&[4]).await;
+    site.change(1, remove(4)).await;
+    let leader = site.nodes[&1].clone();
+    leader.transfer_leadership_within(Some(NodeId(1)), LONG).await.unwrap();
+    sleep(LONG).await;
+    site.part(&[1, 4]);
+    site.hub.cut_one_way(NodeId(4), NodeId(1));
+    site.start(4, |node| node).await;
+    let add = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+    leader.change_membership_within(add, None, LONG).await.unwrap_err();
+    site.stop(&[1]).await;
+    site.write(2, "b").await;
+    site.hub.heal_all();
+    site.until(4, |it| it.removal.is_some()).await;
+}
+
 /// The log names the id without an incarnation and removes it, long before it adds this node.
 #[tokio::test(start_paused = true)]
 async fn node_that_replays_an_earlier_removal_of_its_id_is_not_removed() {
