@@ -83,6 +83,20 @@ async fn link_that_has_just_failed_in_one_direction_counts_as_failed() {
     }
 }
 
+/// If the leader is killed, the longest log may be with one of the two, and neither gets three votes.
+#[tokio::test(start_paused = true)]
+async fn leader_stays_while_two_of_the_three_other_voters_are_not_linked() {
+    for (from, to) in [(2, 3), (3, 4), (4, 2)] {
+        let site = led_site(&[1, 2, 3, 4], None).await;
+        site.hub.cut_one_way(NodeId(from), NodeId(to));
+        expect(&site, &[1], 1, No, "would have to lead, and does not reach").await;
+        expect(&site, &[1], 9 - from - to, Yes, "").await;
+    }
+    let site = led_site(&[1, 2, 3, 4, 5], None).await;
+    site.hub.cut_one_way(NodeId(2), NodeId(3));
+    expect(&site, &[1, 4], 1, Yes, "nodes 2, 4 and 5").await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn leader_that_is_cut_off_cannot_tell_and_neither_can_a_cluster_without_one() {
     let mut site = led_site(&[1, 2, 3], None).await;

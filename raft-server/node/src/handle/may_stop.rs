@@ -30,7 +30,7 @@ impl NodeHandle {
     /// Whether the cluster keeps serving if this member is stopped now. Any member can be asked about any member.
     ///
     /// The answer is yes only if a quorum remains whose voters have responded since this call began, are healthy and up to
-    /// date, have completed a write, and reach a full voter that can lead them. It appends no entry and wakes no group. It
+    /// date, have completed a write, and reach the leader, or else each other. It appends no entry and wakes no group. It
     /// waits a second for a member that is silent, and two for each of at most two writes to a disk. To wait for a yes, use [`StopVerdict::until_yes`].
     ///
     /// # Panics
@@ -55,8 +55,8 @@ impl NodeHandle {
         let others = Vec::from_iter(others.into_iter().map(|it| (it, None)));
         let mut evidence = self.inquire(&others, RESPONSE_TIME_MAX).await;
         evidence.members.insert(own, diagnosis::evidence(shared, &published));
-        let (mut verdict, next) = evidence.judge(node);
-        if next.is_some() {
+        let (mut verdict, leaders) = evidence.judge(node);
+        if !leaders.is_empty() {
             let began = Instant::now();
             verdict = self.judge_with_disks(&mut evidence, node).await;
             if verdict.is_yes() && began.elapsed() > WRITE_AGE_MAX {
@@ -140,15 +140,17 @@ impl NodeHandle {
     }
 
     /// Followers exchange nothing, so a transport notices late or never that the link between two has failed. A yes
-    /// therefore needs requests that have passed each link of the member that would lead.
+    /// therefore needs requests that have passed each link of the members that may have to lead.
     async fn judge_with_links(&self, mut evidence: StopEvidence, node: NodeId) -> StopVerdict {
         let own = self.identity().node;
         let mut checked = BTreeSet::from([own]);
         loop {
-            let (verdict, next) = evidence.judge(node);
-            let Some(next) = next.filter(|&next| checked.insert(next)) else { return verdict };
+            let (verdict, leaders) = evidence.judge(node);
+            let Some(next) = leaders.into_iter().find(|&it| checked.insert(it)) else {
+                return verdict;
+            };
             // The response of `next` has shown its link to this node.
-            let is_open = |it: &NodeId| ![own, next, node].contains(it);
+            let is_open = |it: &NodeId| *it != node && !checked.contains(it);
             let open: BTreeSet<_> = evidence.members.keys().copied().filter(is_open).collect();
             let failed = self.failed_links(next, &open).await;
             if let Some(said) = evidence.members.get_mut(&next) {

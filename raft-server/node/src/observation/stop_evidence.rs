@@ -76,9 +76,10 @@ impl StopEvidence {
         self.judge(node).0
     }
 
-    /// After a yes for a voter, also returns the member that can lead without it.
-    pub(crate) fn judge(&self, node: NodeId) -> (StopVerdict, Option<NodeId>) {
-        let cannot_tell = |reason| (StopVerdict::new(node, StopAnswer::CannotTell, reason), None);
+    /// After a yes for a voter, also returns the members that may have to lead without it.
+    pub(crate) fn judge(&self, node: NodeId) -> (StopVerdict, Vec<NodeId>) {
+        let cannot_tell =
+            |reason| (StopVerdict::new(node, StopAnswer::CannotTell, reason), Vec::new());
         let case = match self.case(node) {
             Ok(case) => case,
             Err(reason) => return cannot_tell(reason),
@@ -90,18 +91,19 @@ impl StopEvidence {
         }
         if !cluster.voter_sets.iter().any(|voters| voters.contains(&node)) {
             if cluster.learners.contains(&node) {
-                return (StopVerdict::new(node, StopAnswer::Yes, "it does not vote"), None);
+                return (StopVerdict::new(node, StopAnswer::Yes, "it does not vote"), Vec::new());
             }
             return cannot_tell("it is not a member: check the id".to_owned());
         }
         if let Some(next) = case.next_leader() {
-            let staying = Vec::from_iter(case.voters().filter(|&it| case.stays(it, next)));
+            let staying = case.staying(next);
             let reason = format!("a quorum remains, with {}", named(&staying));
-            return (StopVerdict::new(node, StopAnswer::Yes, reason), Some(next));
+            let leaders = if next == case.leader { vec![next] } else { staying };
+            return (StopVerdict::new(node, StopAnswer::Yes, reason), leaders);
         }
         match self.unknown_reasons().filter(|_| hopeful.next_leader().is_some()) {
             Some(reason) => cannot_tell(reason),
-            None => (StopVerdict::new(node, StopAnswer::No, hopeful.objection()), None),
+            None => (StopVerdict::new(node, StopAnswer::No, hopeful.objection()), Vec::new()),
         }
     }
 
@@ -174,6 +176,18 @@ impl Case<'_> {
         self.remains(voter) && !misses(voter, next) && !misses(next, voter)
     }
 
+    /// The voters that `next` can depend on. In an election they must all reach each other, because any of them may have the
+    /// longest log.
+    fn staying(&self, next: NodeId) -> Vec<NodeId> {
+        let mut staying = Vec::new();
+        for voter in self.voters().filter(|&it| self.stays(it, next)) {
+            if next == self.leader || staying.iter().all(|&it| self.stays(voter, it)) {
+                staying.push(voter);
+            }
+        }
+        staying
+    }
+
     /// The leader if it remains, or else those that may succeed it.
     fn candidates(&self) -> Vec<NodeId> {
         if self.remains(self.leader) {
@@ -183,7 +197,10 @@ impl Case<'_> {
     }
 
     fn next_leader(&self) -> Option<NodeId> {
-        self.candidates().into_iter().find(|&next| self.is_quorum(|it| self.stays(it, next)))
+        self.candidates().into_iter().find(|&next| {
+            let staying = self.staying(next);
+            self.is_quorum(|it| staying.contains(&it))
+        })
     }
 
     /// Why there is no next leader.
@@ -206,8 +223,14 @@ impl Case<'_> {
             );
         };
         let apart =
-            Vec::from_iter(others().filter(|&it| self.remains(it) && !self.stays(it, next)));
-        format!("node {next} would have to lead, and does not reach {}{obstacles}", named(&apart))
+            |next| Vec::from_iter(others().filter(|&it| self.remains(it) && !self.stays(it, next)));
+        let remaining = others().filter(|&it| self.remains(it));
+        let next =
+            [next].into_iter().chain(remaining).find(|&it| !apart(it).is_empty()).unwrap_or(next);
+        format!(
+            "node {next} would have to lead, and does not reach {}{obstacles}",
+            named(&apart(next))
+        )
     }
 }
 

@@ -120,12 +120,21 @@ pub(super) async fn ask_may_stop(
         let mut others = heard_by(world, asked.identity().node);
         others
             .retain(|&it| it != node && !world.machines.get(it).completes_nothing(NodeThread::Log));
-        let followers = |next| others.iter().copied().filter(move |&it| world.are_linked(it, next));
+        let linked = |to| others.iter().copied().filter(move |&it| world.are_linked(it, to));
+        // In an election any voter may have the longest log, so each needs a quorum.
+        let elects = world
+            .machines
+            .member(node, group)
+            .is_some_and(|it| it.leadership().leader == Some(node));
+        let followers = |of: &Membership, next| {
+            let can_win = |&it: &NodeId| of.is_quorum(|voter| linked(it).any(|it| it == voter));
+            BTreeSet::from_iter(linked(next).filter(|it| !elects || can_win(it)))
+        };
         let can_lead = |it: &Membership, next| {
             it.is_voter(next)
                 && !it.is_witness(next)
                 && world.has_data(group, it, next)
-                && world.serves(group, it, &followers(next).collect())
+                && world.serves(group, it, &followers(it, next))
         };
         let needs = |it: &Membership| {
             it.is_voter(node)
