@@ -1,6 +1,9 @@
 //! A leader that serves nobody makes room for the voters that it does not reach, and only for those that can take over.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use raft_core::{MembershipChange, NodeId, Priority, Term};
@@ -132,6 +135,33 @@ fn hung_leader_gives_way_to_a_voter_that_only_the_witness_reaches() {
     c.run_for(timeouts(10));
     assert_eq!(write(&mut c, 2, "c").unwrap(), "3");
     assert_stays(&mut c, 2);
+}
+
+#[test]
+fn leader_that_is_low_on_space_gives_way_only_to_a_voter_with_space() {
+    for (low, leader) in [(1..=1, 2), (1..=2, 1)] {
+        let free_bytes = Arc::new(AtomicU64::new(u64::MAX));
+        let measured = Arc::clone(&free_bytes);
+        let mut c = led_by_node_1(nodes(3).witness(3).snapshot_options(move |node, options| {
+            let free_bytes = low.contains(&node).then(|| Arc::clone(&measured));
+            options.disk(1 << 20, move || {
+                Ok(free_bytes.as_ref().map_or(u64::MAX, |it| it.load(Relaxed)))
+            })
+        }));
+        cut_from_leader(&mut c, 2);
+        free_bytes.store(1 << 19, Relaxed);
+        c.run_for(timeouts(10));
+        assert_stays(&mut c, leader);
+    }
+}
+
+#[test]
+fn hung_leader_gives_way_to_a_voter_that_is_about_to_leave() {
+    let mut c = led_by_node_1(nodes(3).witness(3));
+    let leaving = c.node_handle(2);
+    c.block_on(leaving.hand_over()).unwrap();
+    hang_beside_a_witness(&mut c);
+    c.run_until(timeouts(20), |c| c.leading_node() == Some(2));
 }
 
 /// Learners still get its entries then.

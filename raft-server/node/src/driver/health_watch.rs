@@ -84,12 +84,7 @@ impl HealthWatch {
     }
 
     /// What a member has said within the last election timeout.
-    pub(super) fn heard_from(
-        &self,
-        node: NodeId,
-        core: &Node,
-        now: Timestamp,
-    ) -> Option<HealthMessage> {
+    fn heard_from(&self, node: NodeId, core: &Node, now: Timestamp) -> Option<HealthMessage> {
         let (_, message, at) = self.heard.iter().find(|(from, ..)| *from == node)?;
         (now.since(*at) < core.election_timeout_min()).then_some(*message)
     }
@@ -109,11 +104,15 @@ impl HealthWatch {
         let progress = core.status().progress;
         let voters = core.membership().full_voters();
         let keeping_up = voters.filter(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
-        let health = |voter| match self.heard_from(voter, core, now) {
+        keeping_up.map(|it| self.health_of(it, core, now)).min()
+    }
+
+    /// At a leader: a voter that says nothing is healthy.
+    pub(super) fn health_of(&self, voter: NodeId, core: &Node, now: Timestamp) -> Health {
+        match self.heard_from(voter, core, now) {
             Some(HealthMessage::Own(health)) => health,
             Some(HealthMessage::Best(_) | HealthMessage::Search(_)) | None => Health::Healthy,
-        };
-        keeping_up.map(health).min()
+        }
     }
 
     /// At a follower: whether it leaves the leadership to a healthier voter, which may be the leader.

@@ -1,12 +1,12 @@
 //! A leader that serves nobody makes room for the voters that it does not reach.
 //!
 //! Responses keep a leader in office, also if they come from a voter that stores nothing, or if its own state machine hangs
-//! and only a witness is in reach. The voters that follow it then refuse every other candidate. So such a leader seeks the
+//! or its disk is full, and only a witness is in reach. The voters that follow it then refuse every other candidate. So such a leader seeks the
 //! silent voters through the followers that store its entries. If those that answer complete a quorum, it withdraws: it steps
 //! down, and for a while only votes and stores. If they are down it stays, and reads and snapshots go on.
 
 use raft_core::recording::Note;
-use raft_core::{Input, LogIndex, NodeId, RoleKind, Timestamp};
+use raft_core::{FollowerFinding, Input, LogIndex, NodeId, RoleKind, Timestamp};
 
 use super::cycle::Driver;
 use super::health::{DOUBLINGS_MAX, TARGET};
@@ -27,10 +27,18 @@ pub(super) struct Withdrawal {
     until: Timestamp,
     /// The commit index at the last search.
     commit: LogIndex,
-    /// Whether the state machine hung at that time. Otherwise nothing was committed.
-    is_for_a_hang: bool,
+    cause: Cause,
     /// The withdrawals that have not helped.
     failures: u32,
+}
+
+/// Why a leader serves nobody.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Cause {
+    #[default]
+    NoCommits,
+    HungMachine,
+    LowOnSpace,
 }
 
 impl Driver {
@@ -42,10 +50,12 @@ impl Driver {
     /// Forgets a withdrawal whose cause has ended.
     pub(super) fn examine_withdrawal(&mut self) {
         let Some(withdrawal) = &self.health.withdrawal else { return };
-        let has_ended = if withdrawal.is_for_a_hang {
-            !self.is_machine_stalled()
-        } else {
-            self.core.commit_index() > withdrawal.commit && !self.is_withdrawn()
+        let has_ended = match withdrawal.cause {
+            Cause::NoCommits => {
+                self.core.commit_index() > withdrawal.commit && !self.is_withdrawn()
+            }
+            Cause::HungMachine => !self.is_machine_stalled(),
+            Cause::LowOnSpace => self.health.own == Health::Healthy,
         };
         if has_ended {
             self.health.withdrawal = None;
@@ -56,9 +66,9 @@ impl Driver {
     pub(super) fn seek_voters(&mut self) {
         let is_due = self.health.withdrawal.as_ref().is_none_or(|it| self.now >= it.next_search);
         // Without pre-votes, its campaigns would depose the successor.
-        if !(is_due && self.serves_nobody() && self.core.config().pre_vote) {
+        let Some(cause) = self.cause().filter(|_| is_due && self.core.config().pre_vote) else {
             return;
-        }
+        };
         let (membership, commit) = (self.core.membership(), self.core.commit_index());
         let findings = self.core.explain(self.now).findings;
         let silent = findings.iter().filter_map(silent_follower);
@@ -76,10 +86,9 @@ impl Driver {
                 self.tell(relay, HealthMessage::Search(Search { leader, voter, found: None }));
             }
         }
-        let (next_search, is_for_a_hang) =
-            (self.now.after(self.core.election_timeout_min()), self.is_machine_hung());
+        let next_search = self.now.after(self.core.election_timeout_min());
         let withdrawal = self.health.withdrawal.get_or_insert_default();
-        **withdrawal = Withdrawal { next_search, voters, commit, is_for_a_hang, ..**withdrawal };
+        **withdrawal = Withdrawal { next_search, voters, commit, cause, ..**withdrawal };
     }
 
     /// Passes a search on, answers it, or takes its answer. It takes two hops in each direction, and no more.
@@ -101,15 +110,24 @@ impl Driver {
         }
     }
 
-    fn serves_nobody(&self) -> bool {
-        self.core.role() == RoleKind::Leader
-            && self.has_timers()
-            && (self.is_machine_hung() || self.health.is_commit_stalled(&self.core, self.now))
+    /// `None` unless this node leads and serves nobody.
+    fn cause(&self) -> Option<Cause> {
+        if self.core.role() != RoleKind::Leader || !self.has_timers() {
+            None
+        } else if self.is_machine_hung() {
+            Some(Cause::HungMachine)
+        } else if self.health.is_commit_stalled(&self.core, self.now) {
+            Some(Cause::NoCommits)
+        } else {
+            let is_low = self.health.own == Health::LowOnSpace && !self.shared.is_witness;
+            is_low.then_some(Cause::LowOnSpace)
+        }
     }
 
     fn on_voter_found(&mut self, voter: NodeId) {
-        let serves_nobody = self.serves_nobody();
-        let Some(withdrawal) = self.health.withdrawal.as_mut().filter(|_| serves_nobody) else {
+        let cause = self.cause();
+        let Some(withdrawal) = self.health.withdrawal.as_mut().filter(|it| Some(it.cause) == cause)
+        else {
             return;
         };
         if withdrawal.voters.is_empty() || withdrawal.voters.contains(&voter) {
@@ -117,14 +135,21 @@ impl Driver {
         }
         withdrawal.voters.push(voter);
         let (voters, membership) = (withdrawal.voters.clone(), self.core.membership());
-        let stalled = Some(HealthMessage::Own(Health::Stalled));
-        let can_lead = |it| {
-            voters.contains(&it) && self.health.heard_from(it, &self.core, self.now) != stalled
-        };
+        let can_lead = |it| voters.contains(&it) && self.would_serve_better(it);
         let votes = |it| it == self.shared.identity.node || voters.contains(&it);
         if membership.is_quorum(votes) && membership.full_voters().any(can_lead) {
             self.withdraw();
         }
+    }
+
+    /// A leader that is low on space still serves something, so it makes room only for a voter that is certain to win.
+    fn would_serve_better(&self, voter: NodeId) -> bool {
+        let health = self.health.health_of(voter, &self.core, self.now);
+        if self.cause() != Some(Cause::LowOnSpace) {
+            return health != Health::Stalled;
+        }
+        let lacks_entries = FollowerFinding::BeyondWitness { node: voter }.into();
+        health == Health::Healthy && !self.core.explain(self.now).findings.contains(&lacks_entries)
     }
 
     /// After each withdrawal that has not helped, this node leads for twice as long before it tries again.
@@ -136,10 +161,10 @@ impl Driver {
         withdrawal.next_search =
             withdrawal.until.after(time.saturating_mul(1 << withdrawal.failures));
         withdrawal.failures = DOUBLINGS_MAX.min(withdrawal.failures + 1);
-        let cause = if withdrawal.is_for_a_hang {
-            Health::Stalled.to_string()
-        } else {
-            "the voters that it reaches commit nothing".to_owned()
+        let cause = match withdrawal.cause {
+            Cause::NoCommits => "the voters that it reaches commit nothing".to_owned(),
+            Cause::HungMachine => Health::Stalled.to_string(),
+            Cause::LowOnSpace => Health::LowOnSpace.to_string(),
         };
         tracing::info!(
             target: TARGET,
