@@ -149,18 +149,14 @@ impl GroupHost {
     ///
     /// # Errors
     /// [`GroupError::NotRemoved`] if the member was added again or does not run, [`GroupError::Busy`] if it is a shard that
-    /// does not apply its committed entries in time, and those of `destroy`.
+    /// has entries that it does not apply in time, and those of `destroy`.
     pub async fn destroy_removed(&self, group: GroupId, proof: Removal) -> Result<(), GroupError> {
         let removed = self.group(group).filter(|it| it.history_now().removal == Some(proof));
-        let handle = removed.ok_or(GroupError::NotRemoved(group))?;
-        let parts = self.parts();
-        if parts.unknown.shard_port().is_some_and(|shards| shards.has(group)) {
-            // One of its entries may be a split, whose child has no other voter.
-            let committed = handle.status().await.raft.commit_index;
-            let time_max = parts.settings.stall_timeout();
-            let applied = handle.wait_for_applied(committed, time_max).await;
-            if applied.is_err() && self.group(group).is_some() {
-                return Err(GroupError::Busy(group));
+        removed.ok_or(GroupError::NotRemoved(group))?;
+        if self.parts().unknown.shard_port().is_some_and(|shards| shards.has(group)) {
+            self.until_childless(group).await?;
+            if self.is_destroyed(group) {
+                return Ok(());
             }
         }
         self.destroy_if(group, Some(proof)).await

@@ -247,3 +247,10 @@ pub(crate) async fn with_snapshots<T: Send + 'static>(
         parts.machine.call(NodeThread::Read, Some(identity.group), move || call(&*stores)).await;
     Ok(called.map_err(|panic| SnapshotError::Invalid(format!("a panic: {panic}")))??)
 }
+
+/// `None` if the driver does not respond in time. Its last status may be old, or empty.
+pub(crate) async fn current_status(member: &NodeHandle) -> Option<raft_core::Status> {
+    let asked = std::time::Instant::now();
+    let status = member.status().await;
+    (status.raft_age <= asked.elapsed()).then_some(status.raft)
+}

@@ -190,7 +190,11 @@ impl Starter {
         opened: Opened,
         clock: &Clock,
     ) -> Result<raft_core::Node, StartError> {
-        let Opened { recovered, position, is_new_group } = opened;
+        let Opened { mut recovered, position, is_new_group } = opened;
+        let committed = self.snapshots.as_ref().and_then(|it| it.gate()?.committed());
+        if let Some(entry) = committed.filter(|&it| recovered.terms.contains(it)) {
+            recovered.hard_state.commit = recovered.hard_state.commit.max(entry.index);
+        }
         // A host of many groups derives their incarnations from its own.
         if self.host.pool.is_none() {
             warn_of_constant_incarnation(&config, &recovered);

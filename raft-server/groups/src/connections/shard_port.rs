@@ -14,6 +14,12 @@ pub(crate) trait ShardPort: Any + Send + Sync {
     /// Whether this group is a shard.
     fn has(&self, group: GroupId) -> bool;
 
+    /// Whether the description that it has applied here has a member on this host.
+    fn names(&self, group: GroupId, host: NodeId) -> bool;
+
+    /// The shards for which that is so, also if their members here have yet to start.
+    fn naming(&self, host: NodeId) -> Vec<GroupId>;
+
     /// Whether it takes part in a split, a merge or a move.
     fn is_busy(&self, group: GroupId) -> bool;
 

@@ -143,8 +143,9 @@ impl GroupHost {
     /// The groups of this host that `host` is not known to have left.
     fn groups_with(&self, host: NodeId) -> Vec<GroupId> {
         let mut all = self.parts().registry.all();
+        let known = all.iter().map(|it| it.0).collect();
         all.retain(|(_, phase)| phase.handle().is_none_or(|member| !self.has_left(host, member)));
-        all.into_iter().map(|(group, _)| group).collect()
+        all.into_iter().map(|(group, _)| group).chain(self.shards_beside(&known, host)).collect()
     }
 
     fn shards_with(&self, group: GroupId) -> Option<Arc<dyn ShardPort>> {
@@ -255,7 +256,7 @@ impl GroupHost {
     fn has_left(&self, host: NodeId, member: &NodeHandle) -> bool {
         let history = member.history_now();
         if history.removal.is_some() {
-            return true;
+            return !self.may_hide_child(member, host);
         }
         let group = member.identity().group;
         if self.shards_with(group).is_some_and(|it| it.destination(group) == Some(host)) {
@@ -266,7 +267,9 @@ impl GroupHost {
             in_force.membership.contains(host) || member.committed_membership().contains(host);
         // A member that is still joining is in no membership of its log either.
         let is_removed = history.id.is_none() && in_force.participation == Participation::Removed;
-        !is_named && (host != member.identity().node || is_removed)
+        !is_named
+            && (host != member.identity().node || is_removed)
+            && !self.may_hide_child(member, host)
     }
 }
 

@@ -4,6 +4,7 @@ mod decommission;
 mod drain;
 mod may_stop;
 mod report;
+mod unborn;
 mod unfinished;
 
 pub use decommission::Decommission;

@@ -88,6 +88,10 @@ impl SnapshotGate for Gate {
         self.local.table().end_installs(self.group, LogIndex(u64::MAX));
     }
 
+    fn committed(&self) -> Option<LogId> {
+        self.local.table().members.get(&self.group)?.committed_split
+    }
+
     fn admit(&self, last: LogId, core: &Node) -> Admission {
         if last.index <= core.applied_index() {
             // The core only responds.

@@ -124,7 +124,7 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
 
 /// `heard` is of the member's own history.
 async fn removal(
-    local: &Local,
+    local: &Arc<Local>,
     record: &Record,
     heard: Option<Box<Fact>>,
 ) -> Result<Option<Proof>, ShardError> {
@@ -135,9 +135,9 @@ async fn removal(
     if may_be_added_after(local, group, fact.applied).await {
         return Ok(None);
     }
-    if has_split_to_apply(local, record, &fact.shard).await {
+    if has_split_to_apply(local, record, &fact.shard).await? {
         return Err(ShardError::Invalid(format!(
-            "it has yet to apply the split at entry {}: if this lasts, recover it and add it to the shard again",
+            "it has yet to apply the split at entry {}: recover it if it has stopped",
             fact.shard.since.index
         )));
     }
@@ -145,24 +145,41 @@ async fn removal(
 }
 
 /// Whether this member has to apply the split that this description is in before it is deleted: the child may have no other
-/// voter with the data. One that does not know of the commit never applies it, and its keys would keep its host from
-/// joining the child. So that one stays only if it was the only voter.
-async fn has_split_to_apply(local: &Local, record: &Record, shard: &Shard) -> bool {
-    let split = shard.since;
+/// voter with the data.
+async fn has_split_to_apply(
+    local: &Arc<Local>,
+    record: &Record,
+    shard: &Shard,
+) -> Result<bool, ShardError> {
+    let (group, split) = (shard.group, shard.since);
     let is_splitting = matches!(shard.change, Some(Change::Splitting(_)));
     if !is_splitting || record.held().is_none() || record.shard.version >= split.index {
-        return false;
+        return Ok(false);
     }
-    if let Some(handle) = local.parts.registry.handle(shard.group) {
-        let raft = handle.status().await.raft;
-        let was_alone = record.membership.voters.iter().eq([&local.node()]);
-        return raft.commit_index >= split.index || was_alone && raft.last_log.index >= split.index;
+    let Some(handle) = local.parts.registry.handle(group) else {
+        return Ok(match local.parts.log.recovered(group).await {
+            Ok(Some(stopped)) => stopped.terms.contains(split),
+            Err(GroupError::Damaged(_)) => false,
+            Ok(None) | Err(_) => true,
+        });
+    };
+    let Some(raft) = life::current_status(&handle).await else { return Ok(true) };
+    if raft.commit_index >= split.index {
+        // After a restart it may apply its log only for a caller.
+        let _ = handle.wait_for_applied(split.index, local.parts.settings.heartbeat_interval).await;
+        return Ok(true);
     }
-    match local.parts.log.recovered(shard.group).await {
-        Ok(Some(stopped)) => stopped.terms.term_at(split.index) == Some(split.term),
-        Err(GroupError::Damaged(_)) => false,
-        Ok(None) | Err(_) => true,
+    let was_told =
+        local.table().members.get(&group).is_some_and(|it| it.committed_split == Some(split));
+    if was_told || raft.last_log.index < split.index {
+        return Ok(false);
     }
+    // No leader tells a removed member of the commit, so its next start does.
+    let (identity, phase) = local.parts.registry.begin_change(group, |_| true)?;
+    handle.shutdown().await;
+    local.table().members.entry(group).and_modify(|it| it.committed_split = Some(split));
+    start_again(local, identity, phase).await?;
+    Ok(true)
 }
 
 /// Whether a committed description lacks this member, and is later than all that name it or expect it.
@@ -218,7 +235,9 @@ async fn remove(local: &Arc<Local>, group: GroupId, has_log: bool) -> Result<(),
         if let Some(index) = removed_at
             && is_added_until_it_stops(local, group, &phase, index).await
         {
-            return keep(local, identity, phase).await;
+            tracing::info!(target: TARGET, %group, "the member of a shard is kept: it may have been added again");
+            local.table().members.entry(group).and_modify(|it| it.is_leaving = false);
+            return start_again(local, identity, phase).await;
         }
         life::destroy(Arc::clone(&local.parts), identity, phase, None).await?;
     }
@@ -245,11 +264,13 @@ async fn is_added_until_it_stops(
     is_added_after(member, index)
 }
 
-/// Ends the removal of a member, and starts it again if it ran before.
-async fn keep(local: &Arc<Local>, identity: Identity, phase: Phase) -> Result<(), ShardError> {
+/// Ends the change of a member that was shut down for it, and starts it again if it ran before.
+async fn start_again(
+    local: &Arc<Local>,
+    identity: Identity,
+    phase: Phase,
+) -> Result<(), ShardError> {
     let (parts, group) = (&local.parts, identity.group);
-    tracing::info!(target: TARGET, %group, "the member of a shard is kept: it may have been added again");
-    local.table().members.entry(group).and_modify(|it| it.is_leaving = false);
     let Some(member) = phase.handle() else {
         parts.registry.end_change(identity, phase);
         return Ok(());

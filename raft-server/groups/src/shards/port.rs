@@ -34,6 +34,16 @@ impl ShardPort for Local {
         table.members.contains_key(&group) || table.damaged.contains(&group)
     }
 
+    fn names(&self, group: GroupId, host: NodeId) -> bool {
+        self.table().shard(group).is_some_and(|shard| shard.has(host))
+    }
+
+    fn naming(&self, host: NodeId) -> Vec<GroupId> {
+        let table = self.table();
+        let staying = table.members.iter().filter(|it| !it.1.is_leaving).map(|it| *it.0);
+        staying.filter(|&it| table.shard(it).is_some_and(|shard| shard.has(host))).collect()
+    }
+
     fn is_busy(&self, group: GroupId) -> bool {
         self.table().shard(group).is_some_and(|shard| shard.activity().is_some())
     }

@@ -53,6 +53,8 @@ pub(super) struct Member {
     pub(super) is_leaving: bool,
     /// If the proof is a removal: the entry after which its log must not name it again.
     pub(super) removed_at: Option<LogIndex>,
+    /// The split that another host has applied, once this member was restarted to learn of its commit.
+    pub(super) committed_split: Option<LogId>,
     /// The descriptions in the last snapshots that were offered.
     pub(super) offered: Vec<(LogId, Shard)>,
     /// The latest facts about this shard, about a target that names it as its source, and about its partner.
@@ -276,6 +278,7 @@ impl Member {
             rivals: Vec::new(),
             is_leaving: false,
             removed_at: None,
+            committed_split: None,
             offered: Vec::new(),
             own: None,
             target: None,

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use raft_core::{MembershipChange, NodeId};
+use raft_core::{Body, MembershipChange, NodeId};
 use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
-use raft_server_groups::{GroupError, GroupHost, Recovery};
+use raft_server_groups::{Decommission, GroupError, GroupHost, Recovery};
 use raft_server_node::typed::encode;
 use raft_storage::{FileSnapshotStores, MemLogStore, new_identity};
 use raft_transport_mem::Hub;
@@ -17,9 +18,13 @@ use crate::machine::{Gate, HELD, HOLDS_ONCE, Text};
 
 const WORD: &[u8] = b"word on the right";
 
+/// Taken by each test that uses [`HOLDS_ONCE`].
+static HOLDING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 #[tokio::test]
 async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_child() {
     keep_lines();
+    let _alone = HOLDING.lock().await;
     let (world, gate) = (World::new().await, Gate::default());
     let [first, second] = [1, 2].map(|node| world.member(node, LEFT));
     first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
@@ -58,6 +63,75 @@ async fn only_voter_that_is_removed_before_it_applies_a_split_still_creates_the_
     }
     world.expect(2, RIGHT, b"z").await;
     until("the parent is deleted", || world.host(1).is_destroyed(LEFT)).await;
+}
+
+/// The hosts of the child exchange nothing, so only its own log can give host 2 the child's data.
+#[tokio::test]
+async fn removed_member_that_does_not_know_of_the_commit_of_a_split_still_creates_the_child() {
+    let mut world = World::new().await;
+    let first = world.member(1, LEFT);
+    first.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    world.put(2, LEFT, b"b").await.unwrap();
+    let before = first.status().await.raft.last_log.index;
+    world.drop_messages(move |it| {
+        let tells_commit =
+            matches!(it.body(), Body::AppendEntries(append) if append.commit > before);
+        it.group == RIGHT || it.to == NodeId(2) && tells_commit
+    });
+    let shards = world.at(1);
+    tokio::spawn(async move { shards.split(LEFT, b"m", Some(RIGHT), PATIENCE).await });
+    until("the leader has the child", || world.host(1).group(RIGHT).is_some()).await;
+    while world.member(2, LEFT).status().await.raft.persisted_index <= before {
+        tokio::task::yield_now().await;
+    }
+    world.lose_notes_to(Some(2));
+    first.remove_member(NodeId(2), PATIENCE).await.unwrap();
+    world.restart(2).await;
+    let removal = || world.member(2, LEFT).history_now().removal;
+    until("it has proof of its removal", || removal().is_some()).await;
+
+    let (host, plan) = (world.host(2), Decommission::new(NodeId(2)).shrink_to(1));
+    let verdict = host.may_stop().await;
+    assert!(verdict.reason.contains("a child of that shard may need this host"), "{verdict}");
+    host.decommission(&plan, Duration::from_millis(100)).await.unwrap_err();
+    let refused = host.destroy_removed(LEFT, removal().unwrap()).await;
+    assert!(matches!(refused, Err(GroupError::Busy(_))), "{refused:?}");
+
+    world.lose_notes_to(None);
+    until("the parent is deleted", || host.is_destroyed(LEFT)).await;
+    assert_eq!(world.at(2).find(b"z").map(|it| it.group), Some(RIGHT));
+}
+
+#[tokio::test]
+async fn decommission_waits_for_a_split_that_its_host_has_yet_to_apply() {
+    let _alone = HOLDING.lock().await;
+    let (world, gate) = (World::new().await, Gate::default());
+    gate.set_closed(true);
+    *HOLDS_ONCE.lock().unwrap() = Some(gate.clone());
+    let shards = world.at(1);
+    let held = encode(&HELD).unwrap();
+    tokio::spawn(
+        async move { shards.propose(LEFT, KeyRange::single(HELD), &held, PATIENCE).await },
+    );
+    until("one state machine hangs", || gate.waiting() == 1).await;
+    let applied = |node| world.member(node, LEFT).applied_index();
+    let lagging = |it: &usize| (1..=3).all(|other| other == *it || applied(other) > applied(*it));
+    until("the others have applied more", || (1..=3).any(|it| lagging(&it))).await;
+    let slow = (1..=3).find(lagging).unwrap();
+    let (quick, leaving) = (slow % 3 + 1, NodeId((slow as u64 + 1) % 3 + 1));
+    let member = world.member(quick, LEFT);
+    member.transfer_leadership_within(Some(member.identity().node), PATIENCE).await.unwrap();
+    world.at(quick).split(LEFT, b"m", Some(RIGHT), PATIENCE).await.unwrap();
+    member.remove_member(leaving, PATIENCE).await.unwrap();
+    let knows = || !world.member(slow, LEFT).committed_membership().contains(leaving);
+    until("the slow member knows of the removal", knows).await;
+
+    let plan = Decommission::new(leaving).shrink_to(1);
+    let early = world.host(slow).decommission(&plan, Duration::from_millis(100)).await;
+    gate.set_closed(false);
+    early.unwrap_err();
+    world.host(slow).decommission(&plan, PATIENCE).await.unwrap();
+    assert!(!world.member(slow, RIGHT).committed_membership().contains(leaving));
 }
 
 #[tokio::test]

@@ -81,7 +81,7 @@ impl Site {
             .snapshots(snapshots.restarted())
             .connect(move |inbox| {
                 inboxes.lock().unwrap().insert(NodeId(node), Arc::clone(&inbox));
-                Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter))))
+                Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter, Box::new(|| false)))))
             });
         let host = builder.start().await.unwrap();
         let shards = Shards::open(&host, MemoryEngine::<Words>::new(&host)).await?;

@@ -7,6 +7,11 @@ pub trait SnapshotGate: Send + Sync {
     /// The node starts, and has finished any install that was interrupted.
     fn on_recovered(&self);
 
+    /// An entry that other members are known to have applied. A node that starts with it in its log commits it.
+    fn committed(&self) -> Option<LogId> {
+        None
+    }
+
     /// Decides about a received snapshot, just before the core would reset its log to it.
     fn admit(&self, last: LogId, core: &Node) -> Admission;
 
