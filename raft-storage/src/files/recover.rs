@@ -71,6 +71,8 @@ pub(super) fn recover(
             segment.write(&segment.read(at, end.min(at + WINDOW_BYTES as u64))?, at)?;
         }
         segment.sync()?;
+        // A power failure may have left an earlier number, and no write may follow for long. A full disk may refuse this one.
+        let _ = shared.last_sync.record(sequence - 1);
     }
     log.outline = LogOutline { terms: recovered.terms.clone(), hard_state: recovered.hard_state };
     log.memberships = recovered.memberships.clone();

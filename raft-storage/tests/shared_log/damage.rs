@@ -111,6 +111,16 @@ fn write_that_a_crash_has_interrupted_damages_no_group() {
 }
 
 #[test]
+fn last_write_counts_as_synced_once_a_start_has_found_it() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(written(directory.path()));
+    fs::remove_file(directory.path().join("SYNCED")).unwrap();
+    drop(open(directory.path()).unwrap());
+    damage_replacement(directory.path());
+    assert!(!open(directory.path()).is_ok_and(|log| log.damaged().count() == 0));
+}
+
+#[test]
 fn group_reads_past_a_record_of_another_group_that_was_damaged_after_the_start() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = written(directory.path());
