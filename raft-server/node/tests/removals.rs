@@ -1,7 +1,7 @@
 //! A removal needs proof.
 
-use raft_core::{MemberInfo, MembershipChange, NodeId, RoleKind};
-use raft_server_node::Exclusion;
+use raft_core::{LogIndex, MemberInfo, MembershipChange, NodeId, RoleKind};
+use raft_server_node::{ChangeMembershipError, Exclusion};
 use tokio::time::sleep;
 
 use super::site::{LONG, Site};
@@ -88,26 +88,48 @@ async fn peer_that_lags_at_an_earlier_removal_proves_none() {
     assert!(tokio::time::timeout(LONG, history.wait_for(|it| it.removal.is_some())).await.is_err());
 }
 
-/// The node gets the introduction of that leader, and none of its entries.
-#[tokio::test(start_paused = true)]
-async fn addition_that_was_announced_and_lost_does_not_hide_a_removal() {
+/// Node 1 leads, and has removed node 4.
+async fn removed_while_down() -> Site {
     let mut site = three().await;
     site.start(4, |node| node).await;
     site.add(1, 4).await;
     site.stop(&[4]).await;
     site.change(1, remove(4)).await;
-    let leader = site.nodes[&1].clone();
-    leader.transfer_leadership_within(Some(NodeId(1)), LONG).await.unwrap();
+    site.nodes[&1].transfer_leadership_within(Some(NodeId(1)), LONG).await.expect("it may lead");
     sleep(LONG).await;
-    site.part(&[1, 4]);
+    site
+}
+
+/// Node 4 gets the introduction of the leader, and none of its entries.
+async fn announce_addition(site: &mut Site) -> Result<LogIndex, ChangeMembershipError> {
     site.hub.cut_one_way(NodeId(4), NodeId(1));
+    site.hub.cut(NodeId(4), NodeId(2));
     site.start(4, |node| node).await;
     let add = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
-    leader.change_membership_within(add, None, LONG).await.unwrap_err();
+    site.nodes[&1].change_membership_within(add, None, LONG).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn addition_that_was_announced_and_lost_does_not_hide_a_removal() {
+    let mut site = removed_while_down().await;
+    site.part(&[1, 4]);
+    announce_addition(&mut site).await.unwrap_err();
     site.stop(&[1]).await;
     site.write(2, "b").await;
     site.hub.heal_all();
     site.until(4, |it| it.removal.is_some()).await;
+}
+
+/// The same announcement, but its entry is committed, and the only peer in reach lags.
+#[tokio::test(start_paused = true)]
+async fn peer_that_lags_before_an_announced_addition_proves_no_removal() {
+    let mut site = removed_while_down().await;
+    site.part(&[3]);
+    announce_addition(&mut site).await.unwrap();
+    site.part(&[4]);
+    site.hub.heal(NodeId(3), NodeId(4));
+    sleep(10 * LONG).await;
+    assert_eq!(site.history(4).removal, None);
 }
 
 /// The log names the id without an incarnation and removes it, long before it adds this node.

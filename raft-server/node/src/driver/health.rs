@@ -52,7 +52,8 @@ impl Driver {
             Health::Healthy
         };
         if own != self.health.own {
-            (self.health.own, self.health.told_at, self.health.giving_way) = (own, None, None);
+            (self.health.own, self.health.next_telling, self.health.giving_way) =
+                (own, self.now, None);
             self.shared.health.send(own);
             self.log_health(own);
         }

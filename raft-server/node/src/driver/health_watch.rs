@@ -23,8 +23,8 @@ pub(super) struct HealthWatch {
     pub(super) next_space_check: Timestamp,
     /// The last message of each member, and its time.
     heard: Vec<(NodeId, HealthMessage, Timestamp)>,
-    /// When this node last told the others, as a follower or as a leader.
-    pub(super) told_at: Option<Timestamp>,
+    /// When this node may tell the others again, as a follower or as a leader.
+    pub(super) next_telling: Timestamp,
     /// While this node leads and a healthier voter exists.
     pub(super) giving_way: Option<Box<GivingWay>>,
     pub(super) withdrawal: Option<Box<Withdrawal>>,
@@ -91,10 +91,9 @@ impl HealthWatch {
 
     /// Whether half a heartbeat interval has passed since this last returned true.
     pub(super) fn may_tell(&mut self, core: &Node, now: Timestamp) -> bool {
-        let interval = core.config().heartbeat_interval / 2;
-        let is_due = self.told_at.is_none_or(|at| now.since(at) >= interval);
+        let is_due = now >= self.next_telling;
         if is_due {
-            self.told_at = Some(now);
+            self.next_telling = now.after(core.config().heartbeat_interval / 2);
         }
         is_due
     }

@@ -11,10 +11,6 @@ use super::standing::Standing;
 use crate::history::record::HistoryId;
 use crate::history::{Conflict, Removal, Yielded};
 
-/// An announced addition no longer counts once a peer still lacks it so many election timeouts after the last message of that
-/// leader. The leader may be gone for good, and its entry replaced. A successor that has the entry announces it again.
-const ANNOUNCEMENT_TIMEOUTS: u32 = 10;
-
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
     /// The peers that have known an earlier incarnation of this founder. One counts until it has lost its own data: the
@@ -99,25 +95,18 @@ impl Evidence {
         {
             self.named_at = names(last.incarnation(node)).then_some(version);
         }
-        let peers = || {
-            let introduced = gate.iter().filter_map(|it| Some((it, it.introduced()?)));
-            introduced
-                .filter(|&(_, (said, standing))| is_same_history(own, said, standing))
-                .map(|(peer, (said, _))| (peer, &said.receiver))
-        };
-        let without = || peers().filter(|(_, said)| said.member.is_none());
+        let peers =
+            || gate.introduced().filter(|&(peer, standing)| is_same_history(own, peer, standing));
+        let without = || peers().map(|it| it.0).filter(|peer| peer.receiver.member.is_none());
         let of_own = own.committed.as_ref().filter(|it| !it.1.contains(node)).map(|it| it.0);
-        let lacking = without().filter_map(|(_, said)| said.committed).chain(of_own).max();
+        let lacking = without().filter_map(|peer| peer.receiver.committed).chain(of_own).max();
 
-        let denied_at = without().map(|(peer, _)| peer.heard_at).max().unwrap_or_default();
-        let time_max = core.election_timeout_min().saturating_mul(ANNOUNCEMENT_TIMEOUTS);
-        let named = peers().filter_map(|(peer, said)| {
-            let (version, pinned) = said.in_force?;
-            let is_recent = denied_at.since(peer.heard_at.max(peer.sent_at)) < time_max;
-            let holds = is_recent || said.member.is_some() || Some(version) < lacking;
-            (names(pinned) && holds).then_some(version)
-        });
-        let named_at = named.chain(self.named_at).max();
+        // A leader that has announced an addition may be gone for good, and another entry committed in its place.
+        let committed = without().map(|peer| peer.position.commit).max();
+        let is_replaced = |version| lacking < Some(version) && Some(version) <= committed;
+        let named = peers().filter_map(|(peer, _)| peer.receiver.in_force);
+        let named = named.filter(|it| names(it.1) && !is_replaced(it.0));
+        let named_at = named.map(|it| it.0).chain(self.named_at).max();
         // The first proof stays while it holds: a caller names it.
         let first = self.removal.map(|it| it.version).filter(|&version| Some(version) <= lacking);
         let mut versions = [first, lacking].into_iter().flatten();

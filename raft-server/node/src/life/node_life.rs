@@ -128,6 +128,7 @@ impl Life {
     /// Returns the change of the record that a leader makes now.
     pub(crate) fn on_cycle(&mut self, around: Surroundings<'_>) -> Option<MembershipChange> {
         let Surroundings { core, shared, now, .. } = around;
+        self.porter.on_commit(core.commit_index());
         self.listens_until.take_if(|until| now >= *until);
         if self.established_at.take_if(|at| now >= *at).is_some() {
             self.confirm(around);

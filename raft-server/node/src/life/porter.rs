@@ -1,9 +1,10 @@
 //! What the threads of the transport know of the life cycle.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use raft_core::{Incarnation, Message, NodeId};
+use raft_core::{Incarnation, LogIndex, Message, NodeId};
 
 use super::introduction::{Description, Introduction};
 use super::own::Own;
@@ -11,7 +12,11 @@ use crate::history::Origin;
 
 /// Answers for a node while its driver does other work. It knows nothing in a node without a history.
 #[derive(Debug, Default)]
-pub(crate) struct Porter(Mutex<Option<Briefing>>);
+pub(crate) struct Porter {
+    briefing: Mutex<Option<Briefing>>,
+    /// The commit index, which advances without a briefing. The briefing has every membership up to it.
+    commit: AtomicU64,
+}
 
 #[derive(Debug)]
 pub(super) struct Briefing {
@@ -25,9 +30,19 @@ impl Porter {
         *self.briefing() = Some(briefing);
     }
 
+    pub(super) fn on_commit(&self, commit: LogIndex) {
+        self.commit.store(commit.get(), Ordering::Release);
+    }
+
     pub(crate) fn introduction(&self, to: NodeId) -> Option<Bytes> {
+        let commit = LogIndex(self.commit.load(Ordering::Acquire));
         let own = self.own()?;
-        Some(own.introduction(to, own.position.clone()).encode())
+        let mut position = own.position.clone();
+        // Otherwise its tail begins at its commit index.
+        if own.description.is_bound {
+            position.commit = position.commit.max(commit);
+        }
+        Some(own.introduction(to, position).encode())
     }
 
     pub(crate) fn is_strict(&self) -> bool {
@@ -63,6 +78,6 @@ impl Porter {
     }
 
     fn briefing(&self) -> MutexGuard<'_, Option<Briefing>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.briefing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
