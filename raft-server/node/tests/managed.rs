@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use raft_core::{LogId, LogIndex, Prng};
 use raft_server_node::typed::{
@@ -529,4 +530,17 @@ async fn leader_that_has_lost_its_file_ends_the_sessions_of_all_members() {
     sleep(LONG).await;
     assert_eq!(three.add(3, id).await, Err(CommandError::SessionEnded));
     assert_eq!(three.sum().await, 0);
+}
+
+/// A second one would end the sessions that quicker members have opened meanwhile.
+#[tokio::test(start_paused = true)]
+async fn slow_leader_proposes_the_beginning_once() {
+    let last_index = async |apply_time| {
+        let mut site = Site::default();
+        site.apply_time = apply_time;
+        let node = site.builder(1).bootstrap(voters(&[1])).managed(first()).start().await.unwrap();
+        sleep(10 * LONG).await;
+        node.status().await.raft.last_log.index
+    };
+    assert_eq!(last_index(LONG).await, last_index(Duration::ZERO).await);
 }

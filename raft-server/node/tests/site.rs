@@ -37,11 +37,14 @@ pub(crate) struct Site {
     pub(crate) keeps_nothing_for_followers: bool,
     /// Whether each new disk gets a lower incarnation than all before it.
     pub(crate) has_early_clocks: bool,
+    /// The time of each task of a state machine.
+    pub(crate) apply_time: Duration,
     starts: u64,
 }
 
 struct Virtual {
     began: Instant,
+    apply_time: Duration,
     has_history: bool,
 }
 
@@ -88,6 +91,7 @@ impl Site {
             .store(disk.restarted())
             .simulated(Virtual {
                 began: Instant::now(),
+                apply_time: self.apply_time,
                 has_history: !self.earlier_release.contains(&id),
             })
             .transport(move |inbox| {
@@ -215,8 +219,12 @@ impl SimulatedHost for Virtual {
         reading.saturating_sub(self.now())
     }
 
-    fn work_time(&self, _: NodeThread) -> Duration {
-        Duration::from_millis(1)
+    fn work_time(&self, thread: NodeThread) -> Duration {
+        if thread == NodeThread::Apply {
+            self.apply_time.max(Duration::from_millis(1))
+        } else {
+            Duration::from_millis(1)
+        }
     }
 
     fn has_history(&self) -> bool {

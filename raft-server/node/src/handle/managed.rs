@@ -108,12 +108,18 @@ impl NodeHandle {
             (self.downgrade(), self.history(), self.shared().stopped.subscribe());
         let follow = async move {
             let mut compaction_pause = Duration::from_secs(1);
+            // The end of the log after a proposal with an unknown outcome. A second `Begin` would end the first sessions.
+            let mut unknown = None;
             while let Some(node) = handle() {
+                // Before `due`, which has to follow from these entries.
+                let applied = node.shared().applied.get();
                 let (leading, due) = (node.shared().leading.get(), node.due_envelope(&view));
                 let is_compacted = due.is_some() || node.drop_earlier_entries(&view).await;
-                if let Some((envelope, term)) = due.zip(leading) {
-                    // It stays due after a failure.
-                    let _ = node.propose_in_term(term, envelope.around(&[])).await;
+                if let Some((envelope, term)) = due.zip(leading)
+                    && unknown.is_none_or(|(earlier, last)| earlier != term || applied >= last)
+                    && node.propose_in_term(term, envelope.around(&[])).await.is_err()
+                {
+                    unknown = Some((term, node.status().await.raft.last_log.index));
                 }
                 drop(node);
                 if due.is_some() {
