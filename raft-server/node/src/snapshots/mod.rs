@@ -21,6 +21,7 @@ mod host;
 pub(crate) mod life;
 mod options;
 pub(crate) mod permits;
+mod promises;
 mod receive;
 mod reception;
 pub(crate) mod recovery;

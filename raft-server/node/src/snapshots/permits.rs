@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
+use super::promises::Promises;
 use crate::mailbox::Mailbox;
 
 /// The permits of one host.
@@ -18,6 +19,7 @@ pub struct SnapshotPermits {
     captures_max: usize,
     captures: Mutex<Captures>,
     receptions: Arc<Semaphore>,
+    pub(super) promises: Promises,
 }
 
 /// Tickets are numbered in the order of their requests.
@@ -46,6 +48,7 @@ impl SnapshotPermits {
             captures_max,
             captures: Mutex::new(captures),
             receptions: Arc::new(Semaphore::new(receptions_max.min(Semaphore::MAX_PERMITS))),
+            promises: Promises::default(),
         }
     }
 

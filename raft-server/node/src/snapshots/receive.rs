@@ -1,6 +1,7 @@
 //! Receiving snapshots of the leader.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use raft_core::ports::{
     IncomingSnapshot, SnapshotError, SnapshotMetadata, SnapshotOffer, SnapshotRefusal,
@@ -11,6 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::acceptance::Beginning;
 use super::host::Snapshots;
+use super::promises::MissingBytes;
 use super::reception::ReceptionGuard;
 use crate::mailbox::SnapshotReport;
 use crate::observation::refused_snapshots::Offered;
@@ -27,6 +29,7 @@ struct Incoming {
     reception: ReceptionGuard,
     /// `None` in a single node.
     permit: Option<OwnedSemaphorePermit>,
+    missing: MissingBytes,
     progress: TransferGuard,
     beginning: Beginning,
     snapshots: Arc<Snapshots>,
@@ -98,14 +101,7 @@ impl Snapshots {
         let reception = self.receptions.begin(message.rpc.term())?;
         let permit =
             self.permits().map(|it| it.try_receive().ok_or(SnapshotRefusal::Busy)).transpose()?;
-        // What an interrupted reception has left is continued, or makes room for this one.
-        let stored = self.store().prepare_reception(&metadata).map_err(|error| refusal(&error))?;
-        // The data is stored, and then the state machine builds its new state beside the old one. Files that it
-        // links need that space too: a link may fail, and the snapshot keeps those that the state machine replaces.
-        let missing = offer.size_bytes.saturating_sub(stored);
-        self.options
-            .check_space(missing.saturating_add(offer.size_bytes))
-            .map_err(|error| SnapshotRefusal::Failed(error.to_string()))?;
+        let missing = self.claim_space(&metadata)?;
         let writer = self.store().receive(&metadata).map_err(|error| refusal(&error))?;
         let beginning = Beginning::of(&metadata);
         let replaces = replaces && offer.last == LogId::FIRST_STATE;
@@ -121,6 +117,7 @@ impl Snapshots {
                 message,
                 reception,
                 permit,
+                missing,
                 progress,
                 beginning,
                 snapshots,
@@ -131,6 +128,23 @@ impl Snapshots {
 }
 
 impl Snapshots {
+    /// The data is stored, and then the state machine builds its new state beside the old one. Files that it links need that
+    /// space too: a link may fail, and the snapshot keeps those that the state machine replaces.
+    fn claim_space(
+        self: &Arc<Self>,
+        metadata: &SnapshotMetadata,
+    ) -> Result<MissingBytes, SnapshotRefusal> {
+        // What an interrupted reception has left is continued, or makes room for this one.
+        let stored = self.store().prepare_reception(metadata).map_err(|error| refusal(&error))?;
+        let missing = metadata.size_bytes.saturating_sub(stored);
+        self.options
+            .check_space(missing.saturating_add(metadata.size_bytes))
+            .map_err(|error| SnapshotRefusal::Failed(error.to_string()))?;
+        let missing = MissingBytes::new(missing.into());
+        self.permits().map(|it| it.promises.make(self, metadata, &missing)).transpose()?;
+        Ok(missing)
+    }
+
     /// Passes the message of a snapshot that is in the store to the core.
     fn deliver(&self, last: LogId, message: Message) -> Result<(), SnapshotRefusal> {
         if !self.deliveries.begin(last) {
@@ -169,6 +183,8 @@ impl IncomingSnapshot for Incoming {
         self.beginning.receive(offset, chunk, &self.snapshots)?;
         self.writer.write(chunk).map_err(|error| refusal(&error))?;
         self.progress.reached(self.writer.offset());
+        let missing = self.missing.load(Ordering::Relaxed).saturating_sub(chunk.len() as u64);
+        self.missing.store(missing, Ordering::Relaxed);
         Ok(())
     }
 
@@ -181,6 +197,7 @@ impl IncomingSnapshot for Incoming {
             message,
             reception: _reception,
             permit: _permit,
+            missing: _missing,
             progress: _progress,
             beginning,
             snapshots,
@@ -242,6 +259,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::super::options::SnapshotOptions;
+    use super::super::permits::SnapshotPermits;
     use super::*;
     use crate::mailbox::{Mailbox, QueueLimits};
 
@@ -250,13 +268,19 @@ mod tests {
 
     /// Snapshots on a disk that has space for one snapshot, its restore and a little more.
     fn on_small_disk(directory: &TempDir) -> Arc<Snapshots> {
-        let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), Incarnation(1));
-        let identity = Identity { cluster, group, node: NodeId(1), incarnation };
-        let store = FileSnapshotStore::open(directory.path(), identity).expect("it opens");
         let path = directory.path().to_owned();
         let capacity = RESERVE_BYTES + 2 * SIZE_BYTES + (64 << 10);
-        let options = SnapshotOptions::new(store)
-            .disk(RESERVE_BYTES, move || Ok(capacity.saturating_sub(used_bytes(&path))));
+        let free_bytes = move || Ok(capacity.saturating_sub(used_bytes(&path)));
+        with_options(options_in(directory).disk(RESERVE_BYTES, free_bytes))
+    }
+
+    fn options_in(directory: &TempDir) -> SnapshotOptions {
+        let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), Incarnation(1));
+        let identity = Identity { cluster, group, node: NodeId(1), incarnation };
+        SnapshotOptions::new(FileSnapshotStore::open(directory.path(), identity).expect("it opens"))
+    }
+
+    fn with_options(options: SnapshotOptions) -> Arc<Snapshots> {
         let mailbox = Arc::new(Mailbox::new(QueueLimits::default()));
         Arc::new(Snapshots::new(options, mailbox, Arc::default()))
     }
@@ -306,6 +330,37 @@ mod tests {
         let restarted = on_small_disk(&directory);
         assert_eq!(receive(&restarted, 80, 0), 3 << 20);
         assert_eq!(receive(&restarted, 90, 0), 0);
+    }
+
+    #[test]
+    fn groups_of_a_host_do_not_promise_the_same_space_twice() {
+        let permits = Arc::new(SnapshotPermits::new(4, 4));
+        let directories = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
+        let [first, second] = directories.each_ref().map(|directory| {
+            let options =
+                options_in(directory).disk(RESERVE_BYTES, || Ok(RESERVE_BYTES + 2 * SIZE_BYTES));
+            with_options(options.hosted(Arc::clone(&permits)))
+        });
+        let is_busy = || {
+            matches!(
+                second.offered(NodeId(2), &offer(70)),
+                SnapshotResponse::Refuse(SnapshotRefusal::Busy)
+            )
+        };
+        let interrupted = first.offered(NodeId(2), &offer(70));
+        assert!(is_busy(), "during the reception");
+        drop(interrupted);
+        assert!(!is_busy(), "after its failure");
+
+        let data = vec![1; usize::try_from(SIZE_BYTES).expect("it is small")];
+        let whole = SnapshotOffer { checksum: crc32c::crc32c(&data), ..offer(80) };
+        let SnapshotResponse::Receive { mut into, .. } = first.offered(NodeId(2), &whole) else {
+            panic!("it is refused")
+        };
+        into.write_at(0, &data).and_then(|()| into.finish()).expect("it is stored");
+        assert!(is_busy(), "before the restore");
+        drop(first);
+        assert!(!is_busy(), "after its node has ended");
     }
 
     /// The core would reset the log to it. The node may have removed it since it was offered.
