@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{
-    Incarnation, LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, PromoteWhen,
-    Refusal,
+    Incarnation, LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, Priority,
+    PromoteWhen, Refusal,
 };
 use raft_server_node::{ChangeMembershipError, NodeHandle};
 use raft_testkit::{Cluster, Crash};
@@ -59,6 +59,41 @@ fn no_change_takes_the_vote_that_the_quorum_needs() {
     for node in [3, 2] {
         c.block_on(leader.change_membership(removal(node), None)).unwrap();
     }
+}
+
+#[test]
+fn leader_keeps_its_vote_while_the_other_voters_could_elect_nobody() {
+    for (from, to) in [(2, 3), (3, 2)] {
+        let (mut c, leader) = led(nodes(3));
+        c.run_for(A_WHILE);
+        c.cut(from, to);
+        assert_eq!(risk(c.block_on(leader.change_membership(removal(1), None))), (vec![2], 3));
+        c.heal();
+        c.block_on(leader.change_membership(removal(1), None)).unwrap();
+    }
+}
+
+#[test]
+fn leader_keeps_its_vote_while_the_only_other_candidate_is_down() {
+    let (mut c, leader) = led(nodes(4));
+    for node in [3, 4] {
+        let never = MembershipChange::SetPriority { node: NodeId(node), priority: Priority::NEVER };
+        c.block_on(leader.change_membership_within(never, None, WAIT_MAX)).unwrap();
+    }
+    c.crash(2, Crash::KeepAll);
+    assert_eq!(risk(c.block_on(leader.change_membership(removal(1), None))), (vec![2], 1));
+}
+
+/// The change would never be committed, and no other change is possible before that.
+#[test]
+fn voter_that_responds_and_stores_nothing_does_not_count() {
+    let (mut c, leader) = led(nodes(3));
+    c.disk_by_hand(3);
+    write_all(&mut c, ["a"]);
+    assert_eq!(risk(c.block_on(leader.change_membership(removal(2), None))), (vec![3], 1));
+    let again = begin(&mut c, leader.change_membership(removal(2), None));
+    c.disk_at_once(3);
+    c.block_on(again).unwrap();
 }
 
 #[test]

@@ -157,6 +157,7 @@ impl Forwarding {
                     }
                 }
                 Ok(HostMessage::Evidence { id, evidence }) => {
+                    self.guard.on_evidence(from, id);
                     self.services.inquiries.complete(from, id, Some(*evidence));
                 }
                 Ok(HostMessage::Request { id, term, incarnation, request }) => {

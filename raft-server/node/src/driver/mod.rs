@@ -36,6 +36,7 @@ mod stored_commit;
 mod surroundings;
 mod task;
 mod ticks;
+mod voter_links;
 mod waiting;
 mod withdrawal;
 mod witness_space;

@@ -3,17 +3,22 @@
 //! A membership is in force as soon as it is in the log. If its voters are no quorum, no leader can take it back.
 //! Only responses after the request count: a voter may have failed a moment before. The guard sends pings, which need no
 //! tick and wake no group. Responses to heartbeats count too, because a transport may have no host messages.
+//!
+//! A voter that responds may store nothing, so the leader counts only those that keep up or advance. If the leader gives up its
+//! own vote, the others have to elect a successor, so they must also [reach each other](super::voter_links).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
 use raft_core::ports::{NotSent, Transport};
 use raft_core::{
-    Body, Budget, Incarnation, MembershipChange, MembershipRefusal, Message, Node, NodeId, Refusal,
-    RoleKind, Round, Term, Timestamp,
+    Body, Budget, Incarnation, LogIndex, Membership, MembershipChange, MembershipRefusal, Message,
+    Node, NodeId, Priority, ProgressStatus, Refusal, RoleKind, Round, SnapshotStage, Term,
+    Timestamp,
 };
 
+use super::voter_links::VoterLinks;
 use crate::error::{ChangeMembershipError, QuorumAtRisk};
 use crate::mailbox::{
     ForwardId, HostMessage, LeaderRequest, LeaderResponse, QueuedLeaderRequest,
@@ -51,6 +56,9 @@ struct Check {
     /// At a leader: the last round of heartbeats before the request.
     round: Option<Round>,
     responded: BTreeSet<NodeId>,
+    /// At a leader: the entry that each lagging member has yet to store. It counts once it advances.
+    lagging: BTreeMap<NodeId, LogIndex>,
+    links: VoterLinks,
     next_ping: Timestamp,
     until: Timestamp,
 }
@@ -73,7 +81,14 @@ impl QuorumGuard {
         }
         let heartbeats = core.config().heartbeat_interval.saturating_mul(HEARTBEATS_MAX);
         let time = RESPONSE_TIME_MAX.saturating_add(core.election_timeout_min().min(heartbeats));
+        // The match index does not show how a snapshot advances.
+        let gets_snapshot =
+            |it: &ProgressStatus| it.snapshot.is_some_and(|it| it.stage != SnapshotStage::Failed);
+        let mut behind = core.status().progress;
+        behind.retain(|_, it| it.match_index < core.commit_index() && !gets_snapshot(it));
         self.checks.push(Check {
+            lagging: behind.into_iter().map(|(node, it)| (node, it.match_index.next())).collect(),
+            links: VoterLinks::new(id),
             id,
             change,
             held,
@@ -106,11 +121,19 @@ impl QuorumGuard {
         response: &LeaderResponse,
         core: &Node,
     ) {
+        if *response == LeaderResponse::Unsupported {
+            self.checks.iter_mut().for_each(|check| check.links.on_unsupported(from, id));
+        }
         let counts = *response == LeaderResponse::Unsupported
             || matches!(*response, LeaderResponse::Present(it) if is_admitted(core, from, it));
         for check in self.checks.iter_mut().filter(|check| counts && check.id == id) {
             check.responded.insert(from);
         }
+    }
+
+    /// Notes the response to a request that another voter has passed on.
+    pub(super) fn on_evidence(&mut self, from: NodeId, id: ForwardId) {
+        self.checks.iter_mut().for_each(|check| check.links.on_evidence(from, id));
     }
 
     /// Returns the changes that may be made now, refuses those whose time is over, and sends the pings that are due.
@@ -132,8 +155,8 @@ impl QuorumGuard {
                 Some(risk) if now >= check.until => {
                     check.held.refuse(refusal(&check.change, risk, core));
                 }
-                Some(risk) => {
-                    check.ping(&risk.silent, core, now, transport);
+                Some(_) => {
+                    check.ping(core, now, transport);
                     self.checks.push(check);
                 }
             }
@@ -157,29 +180,67 @@ impl Check {
     /// and cannot be asked.
     fn risk(&self, core: &Node) -> Option<QuorumAtRisk> {
         let (voters, current) = (voters_after(&self.change, core)?, core.membership());
-        let is_silent = |it: &NodeId| current.contains(*it) && !self.responded.contains(it);
-        let silent: Vec<_> = voters.iter().copied().filter(is_silent).collect();
-        (voters.len() - silent.len() <= voters.len() / 2).then(|| QuorumAtRisk {
-            checked_by: core.config().identity().node,
+        let progress = core.status().progress;
+        let stores = |node| {
+            let needed = self.lagging.get(&node).zip(progress.get(&node));
+            needed.is_none_or(|(&needed, progress)| progress.match_index >= needed)
+        };
+        let works =
+            |&it: &NodeId| !current.contains(it) || self.responded.contains(&it) && stores(it);
+        let working = Vec::from_iter(voters.iter().copied().filter(works));
+        let (mut checked_by, mut counted) = (core.config().identity().node, working.clone());
+        if self.needs_election(core) && working.len() > voters.len() / 2 {
+            let campaigns = |it: NodeId| {
+                self.priority_after(it, current) != Priority::NEVER && !current.is_witness(it)
+            };
+            // The core refuses a membership in which nobody would campaign.
+            let has_candidate = voters.iter().copied().any(campaigns);
+            let candidates = working.iter().filter(|&&it| !has_candidate || campaigns(it));
+            let circles = candidates.map(|&it| (it, self.links.circle(it, &working, current)));
+            (checked_by, counted) =
+                circles.max_by_key(|it| it.1.len()).unwrap_or((checked_by, Vec::new()));
+        }
+        let others = if counted.is_empty() { &working } else { &counted };
+        (counted.len() <= voters.len() / 2).then(|| QuorumAtRisk {
+            checked_by,
             leaving: current.voters.difference(&voters).copied().collect(),
             voters: voters.len(),
-            silent,
+            silent: voters.iter().copied().filter(|it| !others.contains(it)).collect(),
         })
     }
 
-    fn ping(&mut self, silent: &[NodeId], core: &Node, now: Timestamp, transport: &dyn Transport) {
+    fn priority_after(&self, node: NodeId, current: &Membership) -> Priority {
+        let MembershipChange::Set { nodes, .. } = &self.change else {
+            return current.priority(node);
+        };
+        nodes.get(&node).map_or_else(|| current.priority(node), |it| it.priority)
+    }
+
+    /// Whether this node leads, and the change takes its vote.
+    fn needs_election(&self, core: &Node) -> bool {
+        let own = core.config().identity().node;
+        self.round.is_some()
+            && voters_after(&self.change, core).is_some_and(|it| !it.contains(&own))
+    }
+
+    fn ping(&mut self, core: &Node, now: Timestamp, transport: &dyn Transport) {
         if now < self.next_ping {
             return;
         }
         self.next_ping = now.after(PING_INTERVAL);
         let (id, term, incarnation) = (self.id, self.term, core.config().identity().incarnation);
         let ping = HostMessage::Request { id, term, incarnation, request: LeaderRequest::Ping };
-        for &voter in silent {
+        let mut voters = voters_after(&self.change, core).unwrap_or_default();
+        voters.retain(|&it| core.membership().contains(it));
+        for voter in &voters - &self.responded {
             let sent = transport.send_to_host(voter, ping.encode());
             // A follower has no other sign of a node of release 0.1.0 than that it is connected.
             if sent == Err(NotSent::Unsupported) && self.round.is_none() {
                 self.responded.insert(voter);
             }
+        }
+        if self.needs_election(core) {
+            self.links.probe(&voters, core, transport);
         }
     }
 }
