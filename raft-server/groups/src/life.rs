@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use futures_util::FutureExt;
 use raft_core::ports::{SnapshotError, SnapshotStore, StateMachine, Transport};
 use raft_core::{Config, GroupId, Identity, Recovered};
-use raft_server_node::hosted::{Hosting, LogOpening, mark_witness_store};
+use raft_server_node::hosted::{Hosting, LogOpening, is_witness_by_log, mark_witness_store};
 use raft_server_node::{
     BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, Removal,
     SnapshotOptions, StartError, is_witness_store,
@@ -78,7 +78,7 @@ pub(crate) async fn recover(
         check_workers(&parts, group).await?;
         let recovered = parts.log.recovered(group).await?.ok_or(GroupError::Unknown(group))?;
         let snapshots = open_snapshots(&parts, identity).await?;
-        let node = if is_witness_store(&*snapshots) {
+        let node = if is_witness(&*snapshots, &recovered, identity) {
             Node::builder().witness()
         } else {
             let opened =
@@ -253,4 +253,13 @@ pub(crate) async fn current_status(member: &NodeHandle) -> Option<raft_core::Sta
     let asked = std::time::Instant::now();
     let status = member.status().await;
     (status.raft_age <= asked.elapsed()).then_some(status.raft)
+}
+
+/// A damaged marker is not listed. The start writes it again.
+pub(crate) fn is_witness(
+    snapshots: &dyn SnapshotStore,
+    log: &Recovered,
+    identity: Identity,
+) -> bool {
+    is_witness_store(snapshots) || is_witness_by_log(log, identity) == Some(true)
 }

@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use raft_core::Identity;
 use raft_core::ports::StateMachine;
-use raft_server_node::{
-    BoxError, CapturedState, NodeThread, SnapshotRequestError, Survivor, is_witness_store,
-};
+use raft_server_node::{BoxError, CapturedState, NodeThread, SnapshotRequestError, Survivor};
 
 use crate::error::GroupError;
-use crate::life::{check_workers, with_snapshots};
+use crate::life::{check_workers, is_witness, with_snapshots};
 use crate::observation::HostEvent;
 use crate::parts::Parts;
 use crate::registry::Phase;
@@ -32,7 +30,7 @@ pub(crate) async fn salvage<M: StateMachine>(
         let reader = parts.log.reader(group).await?;
         let snapshots =
             with_snapshots(&parts, identity, move |it| it.of_group(group, incarnation)).await?;
-        if is_witness_store(&*snapshots) {
+        if is_witness(&*snapshots, &recovered, identity) {
             return Err(GroupError::Salvage(SnapshotRequestError::Witness.into()));
         }
         let salvage = move || {

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use raft_core::{GroupId, NodeId};
 use raft_server_groups::{Decommission, GroupHost, Start};
 use raft_server_node::{BoxError, NewCluster};
+use raft_storage::{MemLogStore, MemSnapshotStores, new_identity};
 use raft_transport_mem::Hub;
 use tokio::sync::mpsc;
 
-use crate::cluster::{PATIENCE, builder, member, read, three_hosts, until, voters, write};
+use crate::cluster::{CLUSTER, PATIENCE, builder, member, read, three_hosts, until, voters, write};
 use crate::machine::Text;
 
 /// Host N is the witness of group N.
@@ -47,6 +48,29 @@ async fn recovered_witness_opens_no_state_machine_and_passes_a_write_on() {
     assert!(salvaged.unwrap_err().to_string().contains("is a witness"));
     assert_eq!(hosts[2].recover(unopened).await.started, [GroupId(3)]);
     assert_eq!(read(&hosts[1], 3).await, "ab");
+}
+
+#[tokio::test]
+async fn witness_that_has_lost_its_marker_is_recovered_as_one() {
+    let (hub, log, identity) = (Hub::new(), MemLogStore::new(), new_identity(CLUSTER, NodeId(3)));
+    let third = async || {
+        let hub = hub.clone();
+        let host =
+            GroupHost::builder(identity).store(log.restarted()).snapshots(MemSnapshotStores::new());
+        host.connect(move |inbox| Ok(hub.join(NodeId(3), inbox))).start().await.unwrap()
+    };
+    let full = |node| builder(&hub, node).start();
+    let hosts = vec![full(1).await.unwrap(), full(2).await.unwrap(), third().await];
+    let hosts = with_groups(hosts).await;
+    hub.isolate(NodeId(2));
+    read(&hosts[0], 3).await;
+    write(&hosts[0], 3, "b").await;
+    hosts[2].shutdown().await;
+
+    let again = third().await;
+    let recovery = again.recover(|_| Ok(Text::default())).await;
+    assert!(recovery.started.contains(&GroupId(3)), "{recovery:?}");
+    assert!(member(&again, 3).is_witness());
 }
 
 #[tokio::test]

@@ -34,7 +34,8 @@ pub fn mark_witness_store(store: &dyn SnapshotStore) -> Result<(), SnapshotError
 /// Whether a log names this node as a witness. `None` unless it pins this incarnation, or has only its founders.
 ///
 /// A learner may be a full member that was added as a witness by mistake: it gets the log when it is removed.
-pub(crate) fn is_witness_by_log(log: &Recovered, own: Identity) -> Option<bool> {
+#[must_use]
+pub fn is_witness_by_log(log: &Recovered, own: Identity) -> Option<bool> {
     let (index, membership) = log.memberships.iter().rfind(|it| it.1.contains(own.node))?;
     let is_founder = (*index, log.terms.last()) == (log.base.index, log.base);
     membership

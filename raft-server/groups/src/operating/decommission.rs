@@ -26,7 +26,7 @@ const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 
 const NOT_ENDED: &str = "its move has not ended yet";
 const NO_REPLACEMENT: &str = "name a replacement that is connected, does not drain, has space, and is not a voter of the group, or let the group shrink";
-const NOT_RUNNING: &str = "it is not running on this host, so recover or destroy it";
+const NOT_RUNNING: &str = "it is not running on this host, so recover it; its data may be the last copy: destroy it only once another member has committed a write";
 const BUSY_SHARD: &str = "it is in a split or a merge: wait for that, or abort it";
 
 /// Which host leaves its groups, and which hosts replace it.

@@ -36,4 +36,4 @@ pub struct Hosting {
     /// Called once the driver exists.
     pub schedule: StartSchedule,
 }
-pub use crate::witness::mark_witness_store;
+pub use crate::witness::{is_witness_by_log, mark_witness_store};
