@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use raft_core::{LogIndex, Node, NodeId, RoleKind, Timestamp};
 
-use super::withdrawal::Withdrawal;
 use crate::mailbox::HealthMessage;
 use crate::observation::health::Health;
 
@@ -35,6 +34,30 @@ pub(super) struct GivingWay {
     /// When the healthier voter was found, or the last transfer began.
     pub(super) since: Timestamp,
     pub(super) transfers: u32,
+}
+
+/// Exists from the first search of a leader that serves nobody until it has served again.
+#[derive(Debug, Default)]
+pub(super) struct Withdrawal {
+    pub(super) next_search: Timestamp,
+    /// The other voters that could elect a leader and store its entries, as far as the last search has shown.
+    pub(super) voters: Vec<NodeId>,
+    /// The end of the last withdrawal, if this node has not recovered since.
+    pub(super) until: Timestamp,
+    /// The commit index at the last search.
+    pub(super) commit: LogIndex,
+    pub(super) cause: Cause,
+    /// The withdrawals that have not helped.
+    pub(super) failures: u32,
+}
+
+/// Why a leader serves nobody.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Cause {
+    #[default]
+    NoCommits,
+    HungMachine,
+    LowOnSpace,
 }
 
 impl HealthWatch {

@@ -6,40 +6,17 @@
 //! down, and for a while only votes and stores. If they are down it stays, and reads and snapshots go on.
 
 use raft_core::recording::Note;
-use raft_core::{FollowerFinding, Input, LogIndex, NodeId, RoleKind, Timestamp};
+use raft_core::{FollowerFinding, Input, NodeId, RoleKind};
 
 use super::cycle::Driver;
 use super::health::{DOUBLINGS_MAX, TARGET};
+use super::health_watch::{Cause, Withdrawal};
 use crate::mailbox::{HealthMessage, Search};
 use crate::observation::health::Health;
 use crate::observation::vitals::silent_follower;
 
 /// A withdrawal ends after so many election timeouts: the others may need entries that only this node has.
 const WITHDRAWAL_TIMEOUTS: u32 = 10;
-
-/// Exists from the first search until this node has served again.
-#[derive(Debug, Default)]
-pub(super) struct Withdrawal {
-    next_search: Timestamp,
-    /// The other voters that could elect a leader and store its entries, as far as the last search has shown.
-    voters: Vec<NodeId>,
-    /// The end of the last withdrawal, if this node has not recovered since.
-    until: Timestamp,
-    /// The commit index at the last search.
-    commit: LogIndex,
-    cause: Cause,
-    /// The withdrawals that have not helped.
-    failures: u32,
-}
-
-/// Why a leader serves nobody.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Cause {
-    #[default]
-    NoCommits,
-    HungMachine,
-    LowOnSpace,
-}
 
 impl Driver {
     /// Whether this node leaves the leadership to the others.

@@ -9,7 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use raft_core::LogId;
 use raft_core::ports::{SnapshotMetadata, SnapshotRefusal};
 
-use super::host::Snapshots;
+/// A node that receives snapshots.
+pub(super) trait Receiver: Send + Sync {
+    /// Whether so many bytes can be written to its disk.
+    fn has_space_for(&self, bytes: u64) -> bool;
+
+    /// Whether it has this snapshot, and may still restore it.
+    fn has_to_restore(&self, last: LogId) -> bool;
+}
 
 /// The promises of one host.
 #[derive(Debug, Default)]
@@ -21,7 +28,7 @@ pub(super) type MissingBytes = Arc<AtomicU64>;
 /// It ends by itself, so that no path of a snapshot can forget to end it.
 #[derive(Debug)]
 struct Promise {
-    owner: Weak<Snapshots>,
+    owner: Weak<dyn Receiver>,
     last: LogId,
     size_bytes: u64,
     missing: Weak<AtomicU64>,
@@ -31,7 +38,7 @@ impl Promises {
     /// Promises the space for the missing data of a snapshot, and for its restore.
     pub(super) fn make(
         &self,
-        owner: &Arc<Snapshots>,
+        owner: &Arc<dyn Receiver>,
         &SnapshotMetadata { last, size_bytes, .. }: &SnapshotMetadata,
         missing: &MissingBytes,
     ) -> Result<(), SnapshotRefusal> {
@@ -41,10 +48,9 @@ impl Promises {
         promises
             .retain(|it| it.bytes().is_some() && !(it.owner.ptr_eq(&new.owner) && it.last == last));
         let all = promises.iter().chain([&new]).filter_map(Promise::bytes);
-        owner
-            .options
-            .check_space(all.fold(0, u64::saturating_add))
-            .map_err(|_| SnapshotRefusal::Busy)?;
+        if !owner.has_space_for(all.fold(0, u64::saturating_add)) {
+            return Err(SnapshotRefusal::Busy);
+        }
         promises.push(new);
         Ok(())
     }
@@ -56,8 +62,6 @@ impl Promise {
         if let Some(missing) = self.missing.upgrade() {
             return Some(missing.load(Ordering::Relaxed).saturating_add(self.size_bytes));
         }
-        let owner = self.owner.upgrade().filter(|it| !it.mailbox.is_stopping())?;
-        let is_held = || owner.store().list().iter().any(|it| it.last == self.last);
-        (owner.applied() < self.last.index && is_held()).then_some(self.size_bytes)
+        self.owner.upgrade()?.has_to_restore(self.last).then_some(self.size_bytes)
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::acceptance::Beginning;
 use super::host::Snapshots;
-use super::promises::MissingBytes;
+use super::promises::{MissingBytes, Receiver};
 use super::reception::ReceptionGuard;
 use crate::mailbox::SnapshotReport;
 use crate::observation::refused_snapshots::Offered;
@@ -141,7 +141,8 @@ impl Snapshots {
             .check_space(missing.saturating_add(metadata.size_bytes))
             .map_err(|error| SnapshotRefusal::Failed(error.to_string()))?;
         let missing = MissingBytes::new(missing.into());
-        self.permits().map(|it| it.promises.make(self, metadata, &missing)).transpose()?;
+        let receiver: Arc<dyn Receiver> = Arc::<Self>::clone(self);
+        self.permits().map(|it| it.promises.make(&receiver, metadata, &missing)).transpose()?;
         Ok(missing)
     }
 
@@ -157,6 +158,18 @@ impl Snapshots {
         }
         self.report(SnapshotReport::Received(message));
         Ok(())
+    }
+}
+
+impl Receiver for Snapshots {
+    fn has_space_for(&self, bytes: u64) -> bool {
+        self.options.check_space(bytes).is_ok()
+    }
+
+    fn has_to_restore(&self, last: LogId) -> bool {
+        !self.mailbox.is_stopping()
+            && self.applied() < last.index
+            && self.store().list().iter().any(|it| it.last == last)
     }
 }
 
