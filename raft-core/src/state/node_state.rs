@@ -68,7 +68,7 @@ pub(crate) struct NodeState {
     pub(crate) outbox: Outbox,
     pub(crate) effects: Effects,
     /// False only in the replay of release 0.1.2 or 0.1.3, which send other messages when a response is late, pin a new
-    /// voter later, count more full copies, and repeat a failed transfer. A replay that differed there would skip the very calls that explain an election.
+    /// voter later, promote a learner sooner, count more full copies, and repeat a failed transfer. A replay that differed there would skip the very calls that explain an election.
     pub(crate) has_rules_of_format_3: bool,
 }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{
-    Incarnation, LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, Priority,
-    PromoteWhen, Refusal,
+    Incarnation, LogIndex, MemberInfo, MembershipChange, MembershipRefusal, Message, NodeId,
+    Priority, PromoteWhen, Refusal,
 };
 use raft_server_node::{ChangeMembershipError, NodeHandle};
 use raft_testkit::{Cluster, Crash};
@@ -129,6 +129,25 @@ fn learner_that_has_just_failed_is_not_promoted() {
     };
     assert!(matches!(refusal, MembershipRefusal::Lagging { .. }), "{refusal}");
     write_all(&mut c, ["a"]);
+}
+
+/// Until it has stored its addition it knows only of its removal, and its host may delete it.
+#[test]
+fn member_that_is_added_again_is_not_promoted_before_it_has_stored_that() {
+    let (mut c, leader) = led(nodes(3));
+    c.block_on(leader.change_membership(removal(3), None)).unwrap();
+    c.run_for(A_WHILE);
+    c.disk_by_hand(3);
+    let (node, info) = (NodeId(3), MemberInfo::default());
+    c.block_on(leader.change_membership(MembershipChange::AddLearner { node, info }, None))
+        .unwrap();
+    c.run_for(A_WHILE);
+    let promotion = || MembershipChange::Promote { node, when: PromoteWhen::Now };
+    let early = c.block_on(leader.change_membership(promotion(), None)).unwrap_err();
+    assert!(early.to_string().contains("catch up"), "{early}");
+    c.disk_at_once(3);
+    c.run_for(A_WHILE);
+    c.block_on(leader.change_membership(promotion(), None)).unwrap();
 }
 
 #[test]

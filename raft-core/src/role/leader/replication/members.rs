@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::Replication;
 use crate::event::Event;
-use crate::progress::{Departure, Progress};
+use crate::progress::{CatchUp, Departure, Progress};
 use crate::state::NodeState;
 use crate::types::{LogIndex, NodeId, Timestamp};
 
@@ -56,7 +56,12 @@ impl Replication {
         for &peer in peers {
             let next_index = state.log().last().index;
             let next_index = next_index.max(LogIndex::ZERO.next());
-            self.progress.insert(peer, Progress::new(next_index, self.round, state.now()).into());
+            let mut progress = Progress::new(next_index, self.round, state.now());
+            if state.has_rules_of_format_3 {
+                // That entry adds the peer. A former member may have all before it, and knows only of its removal.
+                progress.catch_up = CatchUp::new(next_index, state.now());
+            }
+            self.progress.insert(peer, progress.into());
         }
         self.note_witnesses(state);
     }
