@@ -144,7 +144,7 @@ fn member_that_is_added_again_is_not_promoted_before_it_has_stored_that() {
     c.run_for(A_WHILE);
     let promotion = || MembershipChange::Promote { node, when: PromoteWhen::Now };
     let early = c.block_on(leader.change_membership(promotion(), None)).unwrap_err();
-    assert!(early.to_string().contains("catch up"), "{early}");
+    assert!(early.to_string().contains("is behind"), "{early}");
     c.disk_at_once(3);
     c.run_for(A_WHILE);
     c.block_on(leader.change_membership(promotion(), None)).unwrap();
