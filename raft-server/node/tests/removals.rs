@@ -1,5 +1,7 @@
 //! A removal needs proof.
 
+use std::time::Duration;
+
 use raft_core::{LogIndex, MemberInfo, MembershipChange, NodeId, RoleKind};
 use raft_server_node::{ChangeMembershipError, Exclusion};
 use tokio::time::sleep;
@@ -116,6 +118,20 @@ async fn addition_that_was_announced_and_lost_does_not_hide_a_removal() {
     announce_addition(&mut site).await.unwrap_err();
     site.stop(&[1]).await;
     site.write(2, "b").await;
+    site.hub.heal_all();
+    site.until(4, |it| it.removal.is_some()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_addition_does_not_hide_a_removal_if_another_membership_has_its_index() {
+    let mut site = removed_while_down().await;
+    site.part(&[1, 4]);
+    // The first entry of the next leader takes the place of this one.
+    site.nodes[&1].propose_within("a".into(), Duration::from_millis(1)).await.unwrap_err();
+    announce_addition(&mut site).await.unwrap_err();
+    let announced = site.nodes[&1].status().await.raft.membership_version;
+    site.stop(&[1]).await;
+    assert_eq!(site.change(2, remove(1)).await, announced);
     site.hub.heal_all();
     site.until(4, |it| it.removal.is_some()).await;
 }

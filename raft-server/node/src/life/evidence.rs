@@ -103,7 +103,7 @@ impl Evidence {
 
         // A leader that has announced an addition may be gone for good, and another entry committed in its place.
         let committed = without().map(|peer| peer.position.commit).max();
-        let is_replaced = |version| lacking < Some(version) && Some(version) <= committed;
+        let is_replaced = |version| lacking <= Some(version) && Some(version) <= committed;
         let named = peers().filter_map(|(peer, _)| peer.receiver.in_force);
         let named = named.filter(|it| names(it.1) && !is_replaced(it.0));
         let named_at = named.map(|it| it.0).chain(self.named_at).max();
