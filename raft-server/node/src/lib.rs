@@ -86,6 +86,7 @@ mod host;
 pub mod hosted;
 mod inbox;
 mod life;
+mod linked_voters;
 mod log_task;
 mod mailbox;
 mod managed;

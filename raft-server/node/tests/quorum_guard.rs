@@ -84,6 +84,18 @@ fn leader_keeps_its_vote_while_the_only_other_candidate_is_down() {
     assert_eq!(risk(c.block_on(leader.change_membership(removal(1), None))), (vec![2], 1));
 }
 
+#[test]
+fn leader_keeps_its_vote_if_the_change_itself_leaves_no_candidate_that_works() {
+    let (mut c, leader) = led(nodes(4));
+    c.crash(2, Crash::KeepAll);
+    let never = MemberInfo { priority: Priority::NEVER, ..MemberInfo::default() };
+    let nodes = [3, 4].map(|node| (NodeId(node), never.clone())).into();
+    let (voters, learners) = ([2, 3, 4].map(NodeId).into(), [].into());
+    let change = MembershipChange::Set { voters, learners, nodes };
+    let version = c.status(1).membership_version;
+    assert_eq!(risk(c.block_on(leader.change_membership(change, Some(version)))), (vec![2], 1));
+}
+
 /// The change would never be committed, and no other change is possible before that.
 #[test]
 fn voter_that_responds_and_stores_nothing_does_not_count() {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use raft_core::ports::{NotSent, Transport};
 use raft_core::{Membership, Node, NodeId};
 
+use crate::linked_voters::linked_sets;
 use crate::mailbox::{ForwardId, HostMessage, LeaderRequest};
 
 pub(super) struct VoterLinks {
@@ -58,8 +59,7 @@ impl VoterLinks {
         self.untested.extend((self.id_of(from) == Some(id)).then_some(from));
     }
 
-    /// A candidate, and those of these voters that reach it and each other: any of them may have the longest log. A node that
-    /// is no member has no links yet.
+    /// A candidate, and as many of these voters as reach it and each other. A node that is no member has no links yet.
     pub(super) fn circle(
         &self,
         candidate: NodeId,
@@ -71,18 +71,7 @@ impl VoterLinks {
                 || !members.contains(one)
                 || !members.contains(other)
         };
-        // A voter with few links keeps the others out, unless it comes last.
-        let beginning_at = |first| {
-            let mut circle = vec![candidate];
-            let order = voters.iter().cycle().skip(first).take(voters.len());
-            for &voter in order.filter(|&&it| it != candidate) {
-                if circle.iter().all(|&it| are_linked(it, voter)) {
-                    circle.push(voter);
-                }
-            }
-            circle
-        };
-        (0..voters.len()).map(beginning_at).max_by_key(Vec::len).unwrap_or_default()
+        linked_sets(candidate, voters, are_linked).max_by_key(Vec::len).unwrap_or_default()
     }
 
     fn passes(&self, from: NodeId, to: NodeId) -> bool {

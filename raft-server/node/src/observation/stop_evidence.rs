@@ -9,6 +9,7 @@ use raft_core::{NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 use super::stop_verdict::{StopAnswer, StopVerdict};
+use crate::linked_voters::linked_sets;
 
 /// What the members have said. A member that is in neither map has not responded.
 #[derive(Clone, Debug, Default)]
@@ -95,8 +96,7 @@ impl StopEvidence {
             }
             return cannot_tell("it is not a member: check the id".to_owned());
         }
-        if let Some(next) = case.next_leader() {
-            let staying = case.staying(next);
+        if let Some((next, staying)) = case.next_leader() {
             let reason = format!("a quorum remains, with {}", named(&staying));
             let leaders = if next == case.leader { vec![next] } else { staying };
             return (StopVerdict::new(node, StopAnswer::Yes, reason), leaders);
@@ -176,16 +176,14 @@ impl Case<'_> {
         self.remains(voter) && !misses(voter, next) && !misses(next, voter)
     }
 
-    /// The voters that `next` can depend on. In an election they must all reach each other, because any of them may have the
-    /// longest log.
-    fn staying(&self, next: NodeId) -> Vec<NodeId> {
-        let mut staying = Vec::new();
-        for voter in self.voters().filter(|&it| self.stays(it, next)) {
-            if next == self.leader || staying.iter().all(|&it| self.stays(voter, it)) {
-                staying.push(voter);
-            }
+    /// A quorum that `next` can depend on. A leader that remains needs no links between its followers.
+    fn quorum_of(&self, next: NodeId) -> Option<Vec<NodeId>> {
+        let staying = Vec::from_iter(self.voters().filter(|&it| self.stays(it, next)));
+        let is_quorum = |voters: &Vec<NodeId>| self.is_quorum(|it| voters.contains(&it));
+        if next == self.leader {
+            return Some(staying).filter(is_quorum);
         }
-        staying
+        linked_sets(next, &staying, |one, other| self.stays(one, other)).find(is_quorum)
     }
 
     /// The leader if it remains, or else those that may succeed it.
@@ -196,11 +194,8 @@ impl Case<'_> {
         self.cluster.successors.iter().copied().filter(|&it| self.remains(it)).collect()
     }
 
-    fn next_leader(&self) -> Option<NodeId> {
-        self.candidates().into_iter().find(|&next| {
-            let staying = self.staying(next);
-            self.is_quorum(|it| staying.contains(&it))
-        })
+    fn next_leader(&self) -> Option<(NodeId, Vec<NodeId>)> {
+        self.candidates().into_iter().find_map(|next| Some((next, self.quorum_of(next)?)))
     }
 
     /// Why there is no next leader.
