@@ -217,7 +217,7 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 	CRASH_LOOP_ROUNDS=$(ROUNDS) $(CARGO) test -p raft-server -p same-features --test main -- \
 		--nocapture --exact process::crash_loop::no_acknowledged_write_is_lost
 
-chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; EARLIER is the program of a release to mix in
+chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; EARLIER is the program to mix in instead of 0.1.3, or none
 	$(CARGO) build --workspace --bin chaos
 	@scripts/chaos.sh "$(TARGET_DIR)" "$(SERVER)" "$(MINUTES)" "$(EARLIER)"
 
