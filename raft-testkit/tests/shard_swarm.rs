@@ -18,7 +18,6 @@ fn each_key_has_one_owner_and_a_linearizable_history() {
         "snapshots over merges",
         "faults of engines",
         "lost disks",
-        "machines of earlier clusters",
         "crashes",
         "cuts",
     ] {

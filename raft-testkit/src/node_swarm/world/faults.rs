@@ -30,13 +30,17 @@ pub(super) async fn take(world: Arc<World>, mut step: Step) {
             *ledger.state().statistics.pairs.entry((it, step.kind)).or_default() += 1
         });
     };
+    let is_order = Kind::ORDERS.contains(&step.kind);
+    world.ledger().state().is_disturbed |=
+        !is_order || matches!(step.kind, Kind::Drain | Kind::Decommission | Kind::StopIfSafe);
     if let Some(fault) = of_machine(&step, world.setup.voters, world.setup.reserve().get()) {
-        note();
+        if !world.is_absent(step.node) {
+            note();
+        }
         world.machines.cause(step.node, fault).await;
         return;
     }
     world.shared.log(format_args!("{step:?}"));
-    let is_order = Kind::ORDERS.contains(&step.kind);
     match if is_order { order(&world, &step).await } else { cause(&world, &step).await } {
         Some(()) => note(),
         None if is_order => {}

@@ -1,12 +1,14 @@
 //! What the members and the clients of one cluster have done.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{Effect, GroupId, Input, LogIndex, Node, NodeId};
+use raft_core::{
+    Effect, GroupId, Input, LogIndex, MembershipChange, Node, NodeId, RoleKind, SnapshotTaken,
+};
 use raft_server_node::NodeThread;
 use raft_server_node::typed::decode;
 use tokio::sync::Notify;
@@ -39,6 +41,12 @@ pub(super) struct LedgerState {
     pub(super) facts: Facts,
     /// Whether an operator has asked for something that changes the number of voters.
     pub(super) may_resize: bool,
+    /// Whether there has been a fault, or an order that keeps leaders from a host.
+    pub(super) is_disturbed: bool,
+    /// The members whose last snapshot has failed.
+    pub(super) failed_snapshots: BTreeSet<(NodeId, GroupId)>,
+    /// The members that have tried to transfer their leadership.
+    transferring: BTreeSet<(NodeId, GroupId)>,
     /// For each key and place in its list: the number, and the epoch and the group that have appended it.
     appended: BTreeMap<(u8, u64), (u64, u64, GroupId)>,
     /// The commands of each member whose time has not passed yet.
@@ -114,6 +122,25 @@ impl Ledger {
         }
     }
 
+    /// Otherwise its group has no leader until an election timeout has passed.
+    fn check_handover(&self, core: &Node) {
+        let (own, members) = (core.config().identity(), core.membership());
+        let leaves = members.outgoing.contains(&own.node) && !members.voters.contains(&own.node);
+        let applies = !self.setup.is_mild && !self.shared.faults_ended();
+        if !(applies && leaves && core.role() == RoleKind::Leader) {
+            return;
+        }
+        let (state, progress) = (self.state(), core.status().progress);
+        let mut others = members.outgoing.iter().filter(|&&it| it != own.node).peekable();
+        let has_choice = others.peek().is_some()
+            && others.all(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
+        if has_choice && !state.is_disturbed && !state.transferring.contains(&(own.node, own.group))
+        {
+            let observed = format!("node {} of group {} does not", own.node, own.group);
+            self.shared.violate("a leader that is moved transfers its leadership first", &observed);
+        }
+    }
+
     fn on_step(&self, core: &Node) {
         let state = &mut *self.state();
         let known = state.facts.commit_index(core.config().identity().group);
@@ -143,10 +170,23 @@ impl Ledger {
 
 impl Harness for Member {
     fn core_started(&self, core: &Node) {
+        self.ledger.state().failed_snapshots.remove(&(self.node, self.group));
         self.ledger.on_step(core);
     }
 
-    fn core_stepped(&self, _: Duration, _: &Input, _: &[Effect], core: &Node) {
+    fn core_stepped(&self, _: Duration, input: &Input, _: &[Effect], core: &Node) {
+        let member = (self.node, self.group);
+        if let Input::SnapshotTaken(SnapshotTaken::Failed) = input {
+            self.ledger.state().failed_snapshots.insert(member);
+        } else if let Input::SnapshotTaken(_) | Input::Compact = input {
+            self.ledger.state().failed_snapshots.remove(&member);
+        } else if let Input::TransferLeadership { .. } = input {
+            self.ledger.state().transferring.insert(member);
+        } else if let Input::ChangeMembership(it) = input
+            && let MembershipChange::Set { .. } = it.change
+        {
+            self.ledger.check_handover(core);
+        }
         self.ledger.on_step(core);
     }
 

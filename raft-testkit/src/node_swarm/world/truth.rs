@@ -26,6 +26,8 @@ enum Trouble {
     /// No membership names it.
     Removed,
     LowOnSpace,
+    /// Its last snapshot has failed, and its disk has too little space for another.
+    FailedSnapshot,
     /// Its disk or its state machine has work, and stays at this entry.
     Stuck(LogIndex),
     /// It leads, and this voter does not run, is cut off or has lost its data.
@@ -173,6 +175,7 @@ impl Trouble {
             Self::NoQuorum => "a member without a quorum is not ready",
             Self::Removed => "a removed member reports a problem",
             Self::LowOnSpace => "a member that is low on space reports that",
+            Self::FailedSnapshot => "a member whose snapshots fail reports that",
             Self::Stuck(_) => "a member that is stuck reports a problem",
             Self::AbsentVoter(_) => "a leader reports a voter that is missing",
             Self::OneFullCopy => "a leader reports its last full copy",
@@ -185,6 +188,9 @@ impl Trouble {
             Self::Removed | Self::Stuck(_) => true,
             Self::LowOnSpace => {
                 it.kind <= ProblemKind::DiskStalled || it.kind == ProblemKind::Stalled
+            }
+            Self::FailedSnapshot => {
+                matches!(it.kind, ProblemKind::SnapshotsFail | ProblemKind::Stopped)
             }
             Self::AbsentVoter(voter) => it.node == Some(voter) || it.kind.fails_readiness(),
             Self::OneFullCopy => it.kind == ProblemKind::OneFullCopy || it.kind.fails_readiness(),
@@ -204,7 +210,8 @@ fn troubles_of(world: &World, member: &NodeHandle) -> Vec<Trouble> {
         it.is_quorum(|voter| heard.contains(&voter) && world.has_data(group, it, voter))
     };
     let free_bytes = world.machines.get(node).faults().free_bytes;
-    let free_bytes = free_bytes.filter(|_| world.setup.measures_disks);
+    let is_low = world.setup.measures_disks && free_bytes.is_some_and(|it| it < RESERVE_BYTES);
+    let has_failed = world.ledger().state().failed_snapshots.contains(&(node, group));
     let leads = member.leadership().role == RoleKind::Leader;
     let runs = |it| world.process(it).and_then(|it| it.member(group)).is_some();
     let is_missing = |it| !(heard.contains(&it) && runs(it) && world.has_data(group, &own, it));
@@ -226,7 +233,8 @@ fn troubles_of(world: &World, member: &NodeHandle) -> Vec<Trouble> {
             Trouble::NoQuorum,
         ),
         (!possible.iter().any(|it| it.contains(node)), Trouble::Removed),
-        (free_bytes.is_some_and(|it| it < RESERVE_BYTES), Trouble::LowOnSpace),
+        (is_low, Trouble::LowOnSpace),
+        (is_low && has_failed, Trouble::FailedSnapshot),
         (leads && own.has_witnesses() && !member.is_witness() && copies < 2, Trouble::OneFullCopy),
     ];
     let absent = own.voters.iter().filter(|&&it| leads && is_missing(it));
