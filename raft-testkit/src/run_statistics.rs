@@ -22,9 +22,11 @@ macro_rules! run_statistics {
             /// The names of the counts that are zero, without those of parts.
             #[must_use]
             pub fn missing(&self) -> Vec<&'static str> {
-                let mut missing = Vec::new();
-                $(if self.$name == 0 { missing.push(stringify!($name)); })*
-                missing
+                self.counts().filter(|&(_, count)| count == 0).map(|(name, _)| name).collect()
+            }
+
+            pub(crate) fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+                [$((stringify!($name), self.$name),)*].into_iter()
             }
         }
 

@@ -2,8 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 use raft_testkit::node_swarm::{
-    Deployment, GroupSwarm, NodeSwarm, OperatorSwarm, WorldPlan, WorldSwarm,
+    Deployment, GroupSwarm, NodeSwarm, OperatorSwarm, Runner, ShardSwarm, WorldPlan, WorldSwarm,
 };
+use raft_testkit::swarm::Swarm;
 
 fn text_of(plan: &WorldPlan) -> String {
     let mut text = Vec::new();
@@ -86,14 +87,49 @@ fn plan_names_its_features_and_its_kinds_as_the_pairs_do() {
     assert!(!plan.has("single nodes") && !WorldPlan::of_seed(0).has("Split"));
 }
 
+/// The messages of the run that the world gives to a runner, read from its text: without the steps, and with them.
+fn messages_of(runner: Runner, seed: u64) -> [u64; 2] {
+    let text = text_of(&WorldSwarm::of_seeds(0..0).runner(runner).plan(seed));
+    [text.lines().next().unwrap(), &text].map(|text| {
+        let plan = WorldPlan::read(&mut text.as_bytes()).unwrap();
+        WorldSwarm::carry_out(plan).unwrap().count("messages")
+    })
+}
+
 #[test]
-fn other_runners_keep_their_rules_under_the_added_faults() {
-    let nodes = NodeSwarm::of_seeds(0..2);
-    assert_ne!(nodes.clone().in_world().run(), nodes.run());
-    let groups = GroupSwarm::of_seeds(0..1);
-    assert_ne!(groups.clone().in_world().run(), groups.run());
-    let operator = OperatorSwarm::of_seeds(0..3);
-    assert_ne!(operator.clone().in_world().run(), operator.run());
+fn runner_of_nodes_is_a_choice_of_the_world() {
+    let own = NodeSwarm::of_seeds(1..2);
+    let messages = [own.run().messages, own.in_world().run().messages];
+    assert_eq!(messages_of(Runner::Nodes, 1), messages);
+    assert_ne!(messages[0], messages[1]);
+}
+
+#[test]
+fn runner_of_groups_is_a_choice_of_the_world() {
+    let own = GroupSwarm::of_seeds(1..2);
+    let messages = [own.run(), own.in_world().run()].map(|it| it.count("messages"));
+    assert_eq!(messages_of(Runner::Groups, 1), messages);
+    assert_ne!(messages[0], messages[1]);
+}
+
+#[test]
+fn runner_with_an_operator_is_a_choice_of_the_world() {
+    let own = OperatorSwarm::of_seeds(1..2);
+    let messages = [own.run(), own.in_world().run()].map(|it| it.count("messages"));
+    assert_eq!(messages_of(Runner::Operator, 1), messages);
+    assert_ne!(messages[0], messages[1]);
+}
+
+#[test]
+fn runners_of_services_cores_and_shards_are_choices_of_the_world() {
+    let [without_steps, with_steps] = messages_of(Runner::Service, 1);
+    assert!(without_steps > 0 && without_steps != with_steps);
+    let chosen = |runner| WorldSwarm::of_seeds(1..2).runner(runner).run();
+    assert_eq!(chosen(Runner::Cores).count("events"), Swarm::of_seeds(1..2).run().events);
+    assert_eq!(
+        chosen(Runner::Shards).to_string(),
+        ShardSwarm::of_seeds(1..2).search().0.to_string()
+    );
 }
 
 #[test]
@@ -108,7 +144,8 @@ fn written_plan_repeats_its_run() {
 
 #[test]
 fn plan_of_every_seed_can_be_read() {
-    for plan in (0..2_000).map(WorldPlan::of_seed) {
+    let of_runner = |seed| WorldPlan::of_runner(seed, Runner::Operator);
+    for plan in (0..2_000).map(WorldPlan::of_seed).chain((0..200).map(of_runner)) {
         let read = WorldPlan::read(&mut text_of(&plan).as_bytes());
         assert_eq!(read.unwrap_or_else(|error| panic!("seed {}: {error}", plan.seed())), plan);
     }
@@ -117,9 +154,20 @@ fn plan_of_every_seed_can_be_read() {
 #[test]
 #[cfg(feature = "cli")]
 fn program_prints_the_plan_of_a_seed() {
-    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
-    let printed = program.args(["swarm", "--world", "--seeds", "7..8", "--plan"]).output().unwrap();
-    assert_eq!(String::from_utf8(printed.stdout).unwrap(), text_of(&WorldPlan::of_seed(7)));
+    let of = |runner| WorldPlan::of_runner(7, runner);
+    for (flags, plan) in [
+        ("--world", WorldPlan::of_seed(7)),
+        ("--in-world", of(Runner::Nodes)),
+        ("--in-world --cores", of(Runner::Cores)),
+        ("--in-world --groups", of(Runner::Groups)),
+        ("--in-world --operator", of(Runner::Operator)),
+        ("--in-world --service", of(Runner::Service)),
+        ("--in-world --shards", of(Runner::Shards)),
+    ] {
+        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+        program.args(["swarm", "--seeds", "7..8", "--plan"]).args(flags.split(' '));
+        assert_eq!(String::from_utf8(program.output().unwrap().stdout).unwrap(), text_of(&plan));
+    }
 }
 
 #[test]
@@ -140,22 +188,59 @@ fn program_seeks_missing_pairs_in_later_seeds_and_fails_if_some_remain() {
 }
 
 #[test]
+#[cfg(feature = "cli")]
+fn program_refuses_flags_that_it_would_ignore() {
+    for flags in [
+        "--pairs --cores",
+        "--pairs --in-world",
+        "--shrink --groups",
+        "--plan",
+        "--service",
+        "--world --in-world",
+    ] {
+        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+        program.args(["swarm", "--seeds", "0..1"]).args(flags.split(' '));
+        assert_eq!(program.output().unwrap().status.code(), Some(2), "{flags}");
+    }
+}
+
+#[test]
+#[cfg(feature = "cli")]
+fn program_repeats_the_plan_of_a_runner_whatever_the_environment_says() {
+    let (directory, plan) = (tempfile::tempdir().unwrap(), WorldPlan::of_runner(1, Runner::Cores));
+    let path = directory.path().join("cores.plan");
+    std::fs::write(&path, text_of(&plan)).unwrap();
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+    let printed = program.arg("repeat").arg(path).env("RAFT_SWARM_SEED", "5").output().unwrap();
+    let expected = WorldSwarm::carry_out(plan).unwrap().to_string();
+    assert_eq!(String::from_utf8(printed.stdout).unwrap(), expected);
+}
+
+#[test]
 fn wrong_plan_is_refused_with_its_line() {
     let text = text_of(&WorldPlan::of_seed(0));
     let first = text.lines().next().unwrap();
-    let step = |kind: &str, node: u64| {
+    let after = |first: &str, kind: &str, node: u64| {
         format!(
             r#"{first}
 {{"at_millis":0,"kind":"{kind}","node":{node},"at_leader":false,"other":1,"key":0,"millis":1,"details":0}}"#
         )
     };
+    let step = |kind, node| after(first, kind, node);
+    let runner = |name: &str| format!(r#"{{"seed":1,"millis":9,"runner":"{name}"}}"#);
     assert!(WorldPlan::read(&mut step("crash", 1).as_bytes()).is_ok());
+    assert!(WorldPlan::read(&mut after(&runner("groups"), "pause", 5).as_bytes()).is_ok());
     for (text, expected) in [
         (String::new(), "at least one line"),
         (first.replace(r#""groups":1"#, r#""groups":0"#), "line 1: `groups` is 0"),
         (step("crash", 9), "line 2: `node` is 9"),
         (step("split", 1), "line 2: this setup has no Split"),
         (step("flood", 1), "line 2: unknown variant"),
+        (r#"{"seed":1,"millis":9}"#.to_owned(), "line 1: a plan needs a `setup` or a `runner`"),
+        (first.replacen('{', r#"{"runner":"nodes","#, 1), "line 1: beside a `runner`"),
+        (after(&runner("groups"), "crash", 1), "line 2: this setup has no Crash"),
+        (runner("service").replace('9', "30000"), "line 1: `millis` is 30000"),
+        (after(&runner("cores"), "pause", 1), "line 2: remove the step"),
     ] {
         let error = WorldPlan::read(&mut text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

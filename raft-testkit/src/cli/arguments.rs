@@ -64,38 +64,7 @@ pub(crate) enum Command {
         out: PathBuf,
     },
     /// Runs whole nodes at random in virtual time, one run for each seed, and checks what they do.
-    Swarm {
-        /// The seeds, without the last one.
-        #[arg(long, value_name = "FROM..TO", default_value = "0..2000", value_parser = seed_range)]
-        seeds: Range<u64>,
-        /// Runs the cores of nodes alone: many more messages in the same time.
-        #[arg(long)]
-        cores: bool,
-        /// Runs hosts of many groups.
-        #[arg(long, conflicts_with = "cores")]
-        groups: bool,
-        /// Runs nodes and hosts with an operator who makes mistakes.
-        #[arg(long, conflicts_with_all = ["cores", "groups"])]
-        operator: bool,
-        /// Runs shards that split, merge and move.
-        #[arg(long, conflicts_with_all = ["cores", "groups", "operator"])]
-        shards: bool,
-        /// Draws the deployment too, and checks progress and reports during the faults.
-        #[arg(long, conflicts_with_all = ["cores", "groups", "operator", "shards"])]
-        world: bool,
-        /// Adds the world's faults of machines and links to the runs of nodes, of groups, or with an operator.
-        #[arg(long, conflicts_with_all = ["cores", "shards", "world"])]
-        in_world: bool,
-        /// Prints how often each feature has met each fault, and fails if a possible pair is missing.
-        #[arg(long, requires = "world")]
-        pairs: bool,
-        /// Looks for a shorter plan that fails in the same way, which takes up to some minutes.
-        #[arg(long, requires = "world")]
-        shrink: bool,
-        /// Prints the plan of the first seed, for `repeat`, and runs nothing.
-        #[arg(long, requires = "world", conflicts_with_all = ["pairs", "shrink"])]
-        plan: bool,
-    },
+    Swarm(SwarmArguments),
     /// Carries out the plan of a random run of whole nodes or of a world, which `swarm` writes for a run that fails.
     Repeat {
         /// The plan.
@@ -113,6 +82,43 @@ pub(crate) enum Command {
         /// The second trace (.jsonl).
         b: PathBuf,
     },
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct SwarmArguments {
+    /// The seeds, without the last one.
+    #[arg(long, value_name = "FROM..TO", default_value = "0..2000", value_parser = seed_range)]
+    pub(super) seeds: Range<u64>,
+    /// Runs the cores of nodes alone: many more messages in the same time.
+    #[arg(long)]
+    pub(super) cores: bool,
+    /// Runs hosts of many groups.
+    #[arg(long, conflicts_with = "cores")]
+    pub(super) groups: bool,
+    /// Runs nodes and hosts with an operator who makes mistakes.
+    #[arg(long, conflicts_with_all = ["cores", "groups"])]
+    pub(super) operator: bool,
+    /// Runs shards that split, merge and move.
+    #[arg(long, conflicts_with_all = ["cores", "groups", "operator"])]
+    pub(super) shards: bool,
+    /// Draws the deployment too, and checks progress and reports during the faults.
+    #[arg(long, group = "with_plans", conflicts_with_all = ["cores", "groups", "operator", "shards"])]
+    pub(super) world: bool,
+    /// Lets the world choose the runner of nodes, or the one that another flag names, and add faults of machines and links.
+    #[arg(long, group = "with_plans")]
+    pub(super) in_world: bool,
+    /// Runs a typed service with the checks of a `ServiceTest`.
+    #[arg(long, requires = "in_world", conflicts_with_all = ["cores", "groups", "operator", "shards", "world"])]
+    pub(super) service: bool,
+    /// Prints how often each feature has met each fault, and fails if a possible pair is missing.
+    #[arg(long, requires = "world", conflicts_with_all = ["in_world", "cores", "groups", "operator", "shards", "service"])]
+    pub(super) pairs: bool,
+    /// Looks for a shorter plan that fails in the same way, which takes up to some minutes.
+    #[arg(long, requires = "with_plans")]
+    pub(super) shrink: bool,
+    /// Prints the plan of the first seed, for `repeat`, and runs nothing.
+    #[arg(long, requires = "with_plans", conflicts_with_all = ["pairs", "shrink"])]
+    pub(super) plan: bool,
 }
 
 fn seed_range(text: &str) -> Result<Range<u64>, String> {

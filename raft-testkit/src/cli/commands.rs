@@ -7,14 +7,16 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm};
+use raft_testkit::node_swarm::{
+    GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, Runner, ShardSwarm, WorldSwarm,
+};
 use raft_testkit::script::{self, RunError};
 use raft_testkit::swarm::Swarm;
 use raft_testkit::trace::format::Format;
 use raft_testkit::trace::record::Trace;
 use raft_testkit::trace::{diff, documents};
 
-use super::arguments::{Arguments, Command};
+use super::arguments::{Arguments, Command, SwarmArguments};
 use super::error::CommandError;
 use super::rendering::{OutputOptions, print_causes, render};
 use super::{output, replay, world};
@@ -41,26 +43,45 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Replay(args) => replay::run(args),
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
-        Command::Swarm { seeds, plan: true, .. } => world::print_plan(seeds.start),
-        Command::Swarm { seeds, world: true, pairs, shrink, .. } => {
-            world::search(seeds, pairs, shrink)
-        }
-        Command::Swarm { seeds, operator: true, in_world, .. } => {
-            swarm_with_operator(seeds, in_world)
-        }
-        Command::Swarm { seeds, shards: true, .. } => {
-            conclude_search(ShardSwarm::of_seeds(seeds).search(), |failure| Ok(failure.to_string()))
-        }
-        Command::Swarm { seeds, groups: true, in_world, .. } => swarm_of_groups(seeds, in_world),
-        Command::Swarm { seeds, cores: false, in_world, .. } => swarm(seeds, in_world),
-        Command::Swarm { seeds, cores: true, .. } => swarm_of_cores(seeds),
+        Command::Swarm(arguments) => swarm(arguments),
         Command::Repeat { plan, to, output } => repeat(&plan, to, output),
     }
 }
 
-fn swarm(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
+fn swarm(arguments: SwarmArguments) -> Result<ExitCode, CommandError> {
+    let SwarmArguments { seeds, cores, groups, operator, shards, service, .. } = arguments;
+    if arguments.world || arguments.in_world {
+        let flags = [
+            (cores, Runner::Cores),
+            (groups, Runner::Groups),
+            (operator, Runner::Operator),
+            (shards, Runner::Shards),
+            (service, Runner::Service),
+            (arguments.in_world, Runner::Nodes),
+        ];
+        let mut swarm = WorldSwarm::of_seeds(seeds.clone());
+        if let Some((_, runner)) = flags.into_iter().find(|&(is_set, _)| is_set) {
+            swarm = swarm.runner(runner);
+        }
+        if arguments.plan {
+            return world::print_plan(&swarm.plan(seeds.start));
+        }
+        world::search(&swarm, &seeds, arguments.pairs, arguments.shrink)
+    } else if cores {
+        swarm_of_cores(seeds)
+    } else if groups {
+        swarm_of_groups(seeds)
+    } else if operator {
+        conclude_search(OperatorSwarm::of_seeds(seeds).search(), |it| Ok(it.to_string()))
+    } else if shards {
+        conclude_search(ShardSwarm::of_seeds(seeds).search(), |it| Ok(it.to_string()))
+    } else {
+        swarm_of_nodes(seeds)
+    }
+}
+
+fn swarm_of_nodes(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
     let swarm = NodeSwarm::of_seeds(seeds);
-    let swarm = if in_world { swarm.in_world() } else { swarm };
     conclude_search(swarm.search(), |failure| {
         let failure = swarm.shrink(failure);
         let plan = failure.save().map_err(CommandError::of_saving)?;
@@ -68,20 +89,12 @@ fn swarm(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
     })
 }
 
-fn swarm_of_groups(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
-    let swarm = GroupSwarm::of_seeds(seeds);
-    let swarm = if in_world { swarm.in_world() } else { swarm };
-    conclude_search(swarm.search(), |failure| {
+fn swarm_of_groups(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
+    conclude_search(GroupSwarm::of_seeds(seeds).search(), |failure| {
         let paths = failure.save().map_err(CommandError::of_saving)?;
         let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
         Ok(format!("{failure}traces:\n{}", paths.join("\n")))
     })
-}
-
-fn swarm_with_operator(seeds: Range<u64>, in_world: bool) -> Result<ExitCode, CommandError> {
-    let swarm = OperatorSwarm::of_seeds(seeds);
-    let swarm = if in_world { swarm.in_world() } else { swarm };
-    conclude_search(swarm.search(), |failure| Ok(failure.to_string()))
 }
 
 fn swarm_of_cores(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
@@ -106,7 +119,7 @@ fn repeat(
 ) -> Result<ExitCode, CommandError> {
     let io = |source| CommandError::Io { path: path.to_owned(), source };
     let text = std::fs::read_to_string(path).map_err(io)?;
-    if text.contains("\"setup\"") {
+    if text.contains("\"setup\"") || text.contains("\"runner\"") {
         return world::repeat(path, &text, to.is_some());
     }
     let plan = NodePlan::read(&mut text.as_bytes()).map_err(io)?;

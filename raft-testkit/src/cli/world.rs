@@ -17,13 +17,14 @@ const PLANS_PER_FURTHER_RUN: u64 = 1_000;
 
 /// With `shows_pairs` it fails if a feature and a fault have not met.
 pub(super) fn search(
-    seeds: Range<u64>,
+    swarm: &WorldSwarm,
+    seeds: &Range<u64>,
     shows_pairs: bool,
     shrinks: bool,
 ) -> Result<ExitCode, CommandError> {
-    let (statistics, failure) = WorldSwarm::of_seeds(seeds.clone()).search();
+    let (statistics, failure) = swarm.search();
     let mut pairs = if shows_pairs { statistics.pairs() } else { Vec::new() };
-    if let Some(failure) = failure.or_else(|| seek_missing(&mut pairs, &seeds)) {
+    if let Some(failure) = failure.or_else(|| seek_missing(&mut pairs, seeds)) {
         let failure = if shrinks { failure.shrink() } else { failure };
         let plan = failure.save().map_err(CommandError::of_saving)?;
         output::print_error(&format!(
@@ -68,9 +69,9 @@ fn seek_missing(pairs: &mut [(String, u64)], seeds: &Range<u64>) -> Option<World
     None
 }
 
-pub(super) fn print_plan(seed: u64) -> Result<ExitCode, CommandError> {
+pub(super) fn print_plan(plan: &WorldPlan) -> Result<ExitCode, CommandError> {
     let mut text = Vec::new();
-    WorldPlan::of_seed(seed).write(&mut text).map_err(CommandError::Output)?;
+    plan.write(&mut text).map_err(CommandError::Output)?;
     output::print(&String::from_utf8_lossy(&text))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -25,6 +25,12 @@ impl Counts {
     }
 }
 
+impl FromIterator<(&'static str, u64)> for Counts {
+    fn from_iter<T: IntoIterator<Item = (&'static str, u64)>>(counts: T) -> Self {
+        Self(counts.into_iter().collect())
+    }
+}
+
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|(kind, count)| writeln!(f, "{count:>12} {kind}"))

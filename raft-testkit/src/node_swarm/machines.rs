@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use raft_core::ports::{ConnectionFailure, PeerAddress};
-use raft_core::{ClusterId, GroupId, Identity, NodeId};
+use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
 use raft_server_groups::GroupHost;
 use raft_server_node::{BoxError, NodeHandle, NodeTask, SnapshotOptions};
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 use tokio::time::sleep;
 
 use super::conditions::Conditions;
@@ -30,7 +31,14 @@ pub(super) struct Machines {
     pub(super) shared: Arc<Shared>,
     pub(super) network: Arc<Network>,
     pub(super) observers: Observers,
-    machines: BTreeMap<NodeId, (Arc<Machine>, Mutex<Place>)>,
+    machines: BTreeMap<NodeId, Slot>,
+}
+
+struct Slot {
+    machine: Arc<Machine>,
+    place: Mutex<Place>,
+    /// Held while a process starts.
+    turn: AsyncMutex<()>,
 }
 
 /// What is on a machine.
@@ -58,7 +66,8 @@ impl Machines {
         let machine = |id| {
             let disk = Arc::new(Disk::empty(FIRST_INCARNATION));
             let place = Place { disk, process: None, down_until: Duration::ZERO, snapshots: None };
-            (NodeId(id), (Arc::new(Machine::new(Arc::clone(shared))), Mutex::new(place)))
+            let machine = Arc::new(Machine::new(Arc::clone(shared)));
+            (NodeId(id), Slot { machine, place: place.into(), turn: AsyncMutex::new(()) })
         };
         let machines = (1..=count).map(machine).collect();
         Self { shared: Arc::clone(shared), network, observers, machines }
@@ -66,7 +75,7 @@ impl Machines {
 
     /// Sets whether the nodes on all machines have a history.
     pub(super) fn with_history(self, has_history: bool) -> Self {
-        self.machines.values().for_each(|(machine, _)| machine.set_history(has_history));
+        self.machines.values().for_each(|it| it.machine.set_history(has_history));
         self
     }
 
@@ -75,11 +84,11 @@ impl Machines {
     }
 
     pub(super) fn get(&self, node: NodeId) -> &Arc<Machine> {
-        &self.machines[&node].0
+        &self.machines[&node].machine
     }
 
     pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, Place> {
-        self.machines[&node].1.lock().unwrap_or_else(PoisonError::into_inner)
+        self.machines[&node].place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn disk(&self, node: NodeId) -> Arc<Disk> {
@@ -140,15 +149,31 @@ impl Machines {
         move |it| machine.measuring(it, has_ample_space(node).then_some(AMPLE_BYTES))
     }
 
+    /// Waits until no process of a machine is starting, and keeps others from starting meanwhile.
+    pub(super) async fn turn(&self, node: NodeId) -> AsyncMutexGuard<'_, ()> {
+        self.machines[&node].turn.lock().await
+    }
+
+    /// Turns a machine on, once the tasks of its last process have ended, and launches a process. Does nothing if one runs.
+    pub(super) async fn start(&self, node: NodeId, launch: impl Future<Output = ()>) {
+        let _turn = self.turn(node).await;
+        if self.process(node).is_none() {
+            self.get(node).start().await;
+            launch.await;
+        }
+    }
+
     /// Starts a program on a machine whenever none runs, for as long as the run lasts.
     pub(super) async fn keep_running(&self, node: NodeId, program: impl Fn() -> NodeTask) {
         let machine = self.get(node);
         loop {
             if machine.is_down() && self.shared.elapsed() >= self.place(node).down_until {
                 self.crash(node);
-                machine.start().await;
-                self.shared.log(format_args!("host {node} starts"));
-                machine.spawn(program());
+                let launch = async {
+                    self.shared.log(format_args!("host {node} starts"));
+                    machine.spawn(program());
+                };
+                self.start(node, launch).await;
             }
             sleep(self.shared.millis(10..300)).await;
         }
@@ -161,6 +186,17 @@ impl Machines {
         self.network.leave(node, ConnectionFailure::PortClosed);
         let process = self.place(node).process.take();
         drop(process);
+    }
+
+    /// Ends a run. Its processes refer to it, and would never be dropped.
+    pub(super) fn crash_all(&self) {
+        self.machines.keys().for_each(|&node| self.crash(node));
+    }
+
+    /// Kills the process on a machine, and gives that an empty disk whose incarnation is later by so much.
+    pub(super) fn wipe(&self, node: NodeId, later_by: u64) {
+        let incarnation = Incarnation(self.disk(node).incarnation.get() + later_by);
+        self.exchange(node, Arc::new(Disk::empty(incarnation)));
     }
 
     /// Kills the process on a machine, and gives that another disk. Returns the earlier one.

@@ -77,6 +77,7 @@
 //!
 //! [`GroupSwarm`] does the same for hosts of many groups. [`OperatorSwarm`] runs both with an operator who makes mistakes.
 //! [`WorldSwarm`] draws the deployment too, has faults that never end, and checks progress and reports meanwhile.
+//! Each of the others is a [`Runner`] that it can choose.
 //!
 //! # Runs of your own
 //!
@@ -150,6 +151,6 @@ pub use self::shared::Shared;
 pub use self::statistics::NodeStatistics;
 pub use self::workload::{Reader, Workload};
 pub use self::world::{
-    Deployment, ShardSwarm, WorldFailure, WorldPlan, WorldStatistics, WorldSwarm,
+    Deployment, Runner, ShardSwarm, WorldFailure, WorldPlan, WorldStatistics, WorldSwarm,
 };
 pub use crate::simulation::Machine;

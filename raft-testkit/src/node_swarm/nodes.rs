@@ -8,9 +8,9 @@ use std::time::Duration;
 use raft_core::ports::{BootstrapFingerprint, StorageFailure};
 use raft_core::{GroupId, Identity, Incarnation, NodeId, RoleKind};
 use raft_server_node::{BoxError, Leadership, NodeBuilder, NodeHandle, StopReason};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 
-use super::disk::{Disk, FIRST_INCARNATION};
+use super::disk::FIRST_INCARNATION;
 use super::machines::Machines;
 use super::members::Members;
 use super::observer::Observer;
@@ -27,20 +27,14 @@ pub(super) struct Nodes {
     pub(super) machines: Machines,
     program: Arc<dyn Program>,
     log_faults: bool,
-    starts: BTreeMap<NodeId, Starts>,
-}
-
-#[derive(Default)]
-struct Starts {
-    /// Held while a process starts: there is one at a time.
-    turn: Mutex<()>,
-    count: AtomicU64,
+    /// How many processes each machine has had.
+    starts: BTreeMap<NodeId, AtomicU64>,
 }
 
 impl Nodes {
     /// With `log_faults` some writes to the logs fail.
     pub(super) fn new(machines: Machines, program: Arc<dyn Program>, log_faults: bool) -> Self {
-        let starts = machines.ids().into_iter().map(|id| (id, Starts::default())).collect();
+        let starts = machines.ids().into_iter().map(|id| (id, AtomicU64::new(0))).collect();
         Self { shared: Arc::clone(&machines.shared), machines, program, log_faults, starts }
     }
 
@@ -51,7 +45,7 @@ impl Nodes {
 
     /// The incarnation of the node that uses the disk of this machine.
     pub(super) async fn incarnation(&self, node: NodeId) -> Incarnation {
-        let _turn = self.starts[&node].turn.lock().await;
+        let _turn = self.machines.turn(node).await;
         self.machines.disk(node).incarnation
     }
 
@@ -64,11 +58,10 @@ impl Nodes {
 
     /// Starts the process of a node, unless one runs.
     pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
-        let _turn = self.starts[&node].turn.lock().await;
-        if self.handle(node).is_some() {
-            return;
-        }
-        self.machines.get(node).start().await;
+        self.machines.start(node, self.launch(node)).await;
+    }
+
+    async fn launch(self: &Arc<Self>, node: NodeId) {
         let builder = match self.builder(self.machines.identity(node)) {
             Ok(builder) => builder,
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
@@ -106,7 +99,7 @@ impl Nodes {
 
     fn on_started(self: &Arc<Self>, node: NodeId, handle: NodeHandle) {
         self.shared.log(format_args!("node {node} starts"));
-        let start = self.starts[&node].count.fetch_add(1, Ordering::Relaxed) + 1;
+        let start = self.starts[&node].fetch_add(1, Ordering::Relaxed) + 1;
         self.machines.place(node).process = Some(Process::Node(handle.clone()));
         self.program.on_started(self.machines.get(node), &handle);
         tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
@@ -122,10 +115,10 @@ impl Nodes {
     /// Kills the process of a node, which loses all that it has stored. Returns the incarnation of the node
     /// that starts in its place.
     pub(super) async fn wipe(&self, node: NodeId) -> Incarnation {
-        let _turn = self.starts[&node].turn.lock().await;
-        let incarnation = Incarnation(self.machines.disk(node).incarnation.0 + 1);
+        let _turn = self.machines.turn(node).await;
         self.shared.log(format_args!("node {node} crashes"));
-        self.machines.exchange(node, Arc::new(Disk::empty(incarnation)));
+        self.machines.wipe(node, 1);
+        let incarnation = self.machines.disk(node).incarnation;
         self.shared.records(|all| {
             all.latecomers.insert(node);
             all.durable.remove(&node);
@@ -149,7 +142,7 @@ impl Nodes {
                 self.shared.violate("only faults stop nodes", &observed);
             }
         }
-        if self.starts[&node].count.load(Ordering::Relaxed) == start {
+        if self.starts[&node].load(Ordering::Relaxed) == start {
             self.machines.place(node).process = None;
         }
     }

@@ -13,7 +13,7 @@ use super::run::{self, Outcome};
 use super::shrink::shrink;
 use super::statistics::NodeStatistics;
 use super::workload::Workload;
-use super::world::added_faults;
+use super::world::AddedFaults;
 use crate::seeds;
 use crate::trace::files;
 use crate::trace::record::Trace;
@@ -22,7 +22,7 @@ use crate::trace::record::Trace;
 #[derive(Clone)]
 pub struct NodeSwarm {
     seeds: Range<u64>,
-    is_in_world: bool,
+    added: AddedFaults,
     /// Makes that of the run with a seed.
     workload: Arc<dyn Fn(u64) -> Arc<dyn Workload> + Send + Sync>,
 }
@@ -46,7 +46,7 @@ impl NodeSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, is_in_world: false, workload: Arc::new(workload_of) }
+        Self { seeds, added: AddedFaults::None, workload: Arc::new(workload_of) }
     }
 
     /// Runs nodes around a state machine of your own. `workload` makes the one of a run.
@@ -62,18 +62,13 @@ impl NodeSwarm {
     /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
     /// rules stay the same.
     #[must_use]
-    pub const fn in_world(mut self) -> Self {
-        self.is_in_world = true;
+    pub fn in_world(mut self) -> Self {
+        self.added = AddedFaults::OfSeed;
         self
     }
 
     fn plan_of(&self, seed: u64) -> NodePlan {
-        let mut plan = NodePlan::of_seed(seed);
-        if self.is_in_world {
-            plan.faults.extend(added_faults(seed, plan.nodes));
-            plan.faults.sort_by_key(|it| it.at_millis);
-        }
-        plan
+        self.added.to(NodePlan::of_seed(seed))
     }
 
     /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.

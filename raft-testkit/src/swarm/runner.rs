@@ -12,6 +12,8 @@ use crate::cluster::Cluster;
 use crate::panic_text::panic_text;
 use crate::seeds;
 
+const STEPS: u64 = 1_500;
+
 /// Runs of random schedules, one for each seed.
 #[derive(Clone, Debug)]
 pub struct Swarm {
@@ -56,14 +58,25 @@ impl Swarm {
             (None, Some(count)) => seeds.start..seeds.start.saturating_add(count),
             (None, None) => seeds,
         };
-        let repeat = "cargo test -p raft-testkit swarm".to_owned();
-        let steps = number("RAFT_SWARM_STEPS").unwrap_or(1_500);
+        let steps = number("RAFT_SWARM_STEPS").unwrap_or(STEPS);
         let rules = match std::env::var("RAFT_SWARM_RULES").as_deref() {
             Ok("model") => Rules::OnlyModel,
             Ok("without-model") => Rules::WithoutModel,
             Ok(_) | Err(_) => Rules::All,
         };
-        Self { seeds, selected, steps, repeat, known_bug: None, rules }
+        Self { seeds, selected, steps, rules, ..Self::usual() }
+    }
+
+    fn usual() -> Self {
+        let repeat = "cargo test -p raft-testkit swarm".to_owned();
+        Self {
+            seeds: 0..0,
+            selected: None,
+            steps: STEPS,
+            repeat,
+            known_bug: None,
+            rules: Rules::All,
+        }
     }
 
     /// Sets the number of random actions of each seed.
@@ -119,6 +132,16 @@ impl Swarm {
         };
         let (statistics, failed) = seeds::search(&self.seeds, run, Statistics::merge);
         (statistics, failed.map(|seed| self.report(&self.schedule_of(seed), self.steps)))
+    }
+
+    /// Runs one seed on this thread, whatever the environment says.
+    #[cfg(feature = "nodes")]
+    pub(crate) fn run_one(seed: u64) -> (Statistics, Option<Failure>) {
+        let swarm = Self::usual().repeated_by("raft-testkit swarm --cores");
+        match swarm.run_untraced(seed) {
+            Some(statistics) => (statistics, None),
+            None => (Statistics::default(), Some(swarm.report(&Schedule::of_seed(seed), STEPS))),
+        }
     }
 
     fn schedule_of(&self, seed: u64) -> Schedule {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_core::{GroupId, Identity, Incarnation, NodeId};
+use raft_core::{GroupId, Identity, NodeId};
 use raft_server_groups::{GroupError, GroupHost, GroupHostBuilder, HostEvent, HostEvents, Start};
 use raft_server_node::{BoxError, NodeHandle, SimulatedHost, StopReason};
 use tokio::time::sleep;
@@ -15,7 +15,7 @@ use super::simulation::Member;
 use crate::node_swarm::clients::Client;
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::counts::Counts;
-use crate::node_swarm::disk::{Disk, FIRST_INCARNATION};
+use crate::node_swarm::disk::FIRST_INCARNATION;
 use crate::node_swarm::machines::Machines;
 use crate::node_swarm::members::Members;
 use crate::node_swarm::observer::Observer;
@@ -95,8 +95,7 @@ impl Hosts {
 
     /// The host loses all that it has stored.
     pub(super) fn wipe(&self, node: NodeId) {
-        let incarnation = self.machines.disk(node).incarnation.get() + INCARNATIONS_OF_A_DISK;
-        self.machines.exchange(node, Arc::new(Disk::empty(Incarnation(incarnation))));
+        self.machines.wipe(node, INCARNATIONS_OF_A_DISK);
     }
 
     /// Starts a process of this host whenever none runs, for as long as the run lasts.

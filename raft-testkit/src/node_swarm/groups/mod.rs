@@ -11,5 +11,6 @@ mod setup;
 mod simulation;
 mod statistics;
 
+pub(super) use run::{Faults, run};
 pub use runner::{GroupFailure, GroupSwarm};
 pub use statistics::GroupStatistics;

@@ -19,7 +19,7 @@ use crate::node_swarm::replayed;
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
-use crate::node_swarm::world::cause_added_faults;
+use crate::node_swarm::world::AddedFaults;
 use crate::trace::record::Trace;
 
 /// More than any run takes.
@@ -30,26 +30,30 @@ pub(super) type Workloads = Arc<dyn Fn(u64) -> Arc<dyn Workload> + Send + Sync>;
 
 /// Which faults a run has.
 #[derive(Clone, Default)]
-pub(super) struct Faults {
+pub(in crate::node_swarm) struct Faults {
     /// Without a plan they are random.
-    pub(super) plan: Option<Vec<PlannedFault>>,
-    /// Whether those of the world are added.
-    pub(super) are_of_world: bool,
+    pub(in crate::node_swarm) plan: Option<Vec<PlannedFault>>,
+    pub(in crate::node_swarm) added: AddedFaults,
 }
 
 /// How a run ended.
-pub(super) struct Outcome {
-    pub(super) statistics: Counts,
+pub(in crate::node_swarm) struct Outcome {
+    pub(in crate::node_swarm) statistics: Counts,
     /// With the group that it concerns, if it is one.
-    pub(super) violation: Option<(Option<GroupId>, String)>,
-    pub(super) events: Vec<String>,
-    pub(super) digest: u64,
+    pub(in crate::node_swarm) violation: Option<(Option<GroupId>, String)>,
+    pub(in crate::node_swarm) events: Vec<String>,
+    pub(in crate::node_swarm) digest: u64,
     /// By group. They have no records unless those were requested.
-    pub(super) traces: Vec<Trace>,
+    pub(in crate::node_swarm) traces: Vec<Trace>,
 }
 
 /// Carries out the run of a seed on a runtime of its own.
-pub(super) fn run(seed: u64, workloads: &Workloads, chosen: &Faults, traces: bool) -> Outcome {
+pub(in crate::node_swarm) fn run(
+    seed: u64,
+    workloads: &Workloads,
+    chosen: &Faults,
+    traces: bool,
+) -> Outcome {
     let runtime = paused_runtime();
     let (mut outcome, groups) = runtime.block_on(async {
         let world = Arc::new(Shared::new(seed));
@@ -64,8 +68,7 @@ pub(super) fn run(seed: u64, workloads: &Workloads, chosen: &Faults, traces: boo
             world.violate("runs end", "this one does not");
         }
         let outcome = outcome_of(&hosts);
-        // Hosts and their stores refer to each other.
-        hosts.ids().into_iter().for_each(|node| hosts.machines.crash(node));
+        hosts.machines.crash_all();
         (outcome, hosts.groups.clone())
     });
     // This ends the cores.
@@ -93,8 +96,8 @@ async fn run_on(hosts: &Arc<Hosts>, chosen: &Faults) {
     }
     let clients: JoinSet<()> =
         hosts.groups.iter().map(|it| work_in_bursts(hosts.client(it))).collect();
-    let added = cause_added_faults(Arc::clone(hosts), |it| &it.machines, hosts.setup.seed);
-    let added = JoinSet::from_iter(chosen.are_of_world.then_some(added));
+    let added = chosen.added.cause(Arc::clone(hosts), |it| &it.machines, hosts.setup.seed);
+    let added = JoinSet::from_iter(added);
     match &chosen.plan {
         Some(plan) => faults::carry_out(hosts, plan).await,
         None => faults::cause_faults(hosts, world.millis(5_000..25_000)).await,

@@ -14,6 +14,7 @@ use crate::node_swarm::counts::Counts;
 use crate::node_swarm::disk_journal::workload_of;
 use crate::node_swarm::plan::PlannedFault;
 use crate::node_swarm::workload::Workload;
+use crate::node_swarm::world::AddedFaults;
 use crate::seeds;
 use crate::trace::files;
 use crate::trace::record::Trace;
@@ -107,8 +108,8 @@ impl GroupSwarm {
     /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
     /// rules stay the same.
     #[must_use]
-    pub const fn in_world(mut self) -> Self {
-        self.faults.are_of_world = true;
+    pub fn in_world(mut self) -> Self {
+        self.faults.added = AddedFaults::OfSeed;
         self
     }
 

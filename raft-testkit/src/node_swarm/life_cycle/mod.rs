@@ -18,4 +18,5 @@ mod runner;
 mod site;
 
 pub use failure::OperatorFailure;
+pub(super) use run::run;
 pub use runner::{OperatorStatistics, OperatorSwarm};

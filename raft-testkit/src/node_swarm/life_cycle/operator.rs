@@ -14,7 +14,7 @@ use super::directory::Directory;
 use super::site::{Configuration, Member, Site};
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::operator::promotion;
-use crate::node_swarm::world::cause_added_faults;
+use crate::node_swarm::world::AddedFaults;
 
 /// How long the operator waits for a response.
 pub(super) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(3);
@@ -35,14 +35,16 @@ impl Operator {
         Self { site: Arc::clone(site), backups, old_copies, faults }
     }
 
-    /// Begins the faults of a plan of the world, unless those of an earlier one go on.
-    pub(super) fn let_faults_happen(&self) {
-        let Ok(happening) = Arc::clone(&self.faults).try_lock_owned() else { return };
-        let (site, seed) = (Arc::clone(&self.site), self.site.shared.below(u64::MAX));
-        tokio::spawn(async move {
-            cause_added_faults(site, |it| &it.machines, seed).await;
-            drop(happening);
-        });
+    /// Begins the faults of the world, or begins them again if all have ended.
+    pub(super) fn let_faults_happen(&self, added: &AddedFaults, seed: u64) {
+        if let Ok(happening) = Arc::clone(&self.faults).try_lock_owned()
+            && let Some(faults) = added.cause(Arc::clone(&self.site), |it| &it.machines, seed)
+        {
+            tokio::spawn(async move {
+                faults.await;
+                drop(happening);
+            });
+        }
     }
 
     pub(super) async fn take_step(&mut self) {

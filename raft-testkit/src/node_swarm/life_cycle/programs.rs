@@ -37,10 +37,10 @@ enum Way {
 impl Site {
     /// Starts the program on a machine, unless it runs.
     pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
-        if self.machines.process(node).is_some() {
-            return;
-        }
-        self.machines.get(node).start().await;
+        self.machines.start(node, self.launch(node)).await;
+    }
+
+    async fn launch(self: &Arc<Self>, node: NodeId) {
         let started = async {
             let ports = self.machines.ports(node, false)?;
             let configuration = self.state().place(node).configuration.clone();

@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::failure::OperatorFailure;
 use super::run::run;
 use crate::node_swarm::counts::Counts;
+use crate::node_swarm::world::AddedFaults;
 use crate::seeds;
 
 /// What enough runs all have.
@@ -97,7 +98,7 @@ impl OperatorSwarm {
     #[must_use]
     pub fn search(&self) -> (OperatorStatistics, Option<OperatorFailure>) {
         let run = |seed| {
-            let outcome = run(seed, self.is_in_world);
+            let outcome = run(seed, &self.added());
             (outcome.counts, outcome.failure)
         };
         let (total, failure) = seeds::search(&self.seeds, run, Counts::merge);
@@ -107,7 +108,11 @@ impl OperatorSwarm {
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run(seed, self.is_in_world).digest
+        run(seed, &self.added()).digest
+    }
+
+    const fn added(&self) -> AddedFaults {
+        if self.is_in_world { AddedFaults::OfSeed } else { AddedFaults::None }
     }
 }
 

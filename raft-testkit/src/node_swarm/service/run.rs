@@ -29,7 +29,6 @@ use crate::node_swarm::plan::{Fault, PlannedFault};
 use crate::node_swarm::run::{paused_runtime, states};
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::statistics::NodeStatistics;
-use crate::node_swarm::world::cause_added_faults;
 use crate::simulation::Machine;
 
 /// In this time after the last step every call has ended, and every node serves.
@@ -143,8 +142,8 @@ impl Run {
         self.prepare().await;
         let begun = *self.deployment.ledger.lock().begun.insert(Instant::now());
         self.deployment.is_prepared.send_replace(true);
-        let added = cause_added_faults(Arc::clone(&self.nodes), |it| &it.machines, plan.seed);
-        let mut faults = JoinSet::from_iter(self.deployment.subject.is_in_world.then_some(added));
+        let (added, nodes) = (&self.deployment.subject.added, Arc::clone(&self.nodes));
+        let mut faults = JoinSet::from_iter(added.cause(nodes, |it| &it.machines, plan.seed));
         for Step { at_millis, node, action } in plan.steps.iter().cloned() {
             sleep_until(begun + Duration::from_millis(at_millis)).await;
             let run = Arc::clone(self);

@@ -49,13 +49,18 @@ pub(super) fn repeat(subject: &Subject, written: &Plan) -> Verdict {
     let mut total = NodeStatistics::default();
     for further in 0..REPETITIONS {
         let plan = Plan { seed: written.seed.wrapping_add(further), ..written.clone() };
-        let Ended { ledger, statistics, verdict } = run(subject, &plan);
-        verdict.map_err(|finding| {
-            Box::new(ServiceFailure::of(subject, None, &Case { plan, ledger, finding }))
-        })?;
-        total.merge(&statistics);
+        match run_once(subject, plan) {
+            (statistics, None) => total.merge(&statistics),
+            (_, Some(failure)) => return Err(failure.into()),
+        }
     }
     Ok(total)
+}
+
+pub(super) fn run_once(subject: &Subject, plan: Plan) -> (NodeStatistics, Option<ServiceFailure>) {
+    let Ended { ledger, statistics, verdict } = run(subject, &plan);
+    let failure = |finding| ServiceFailure::of(subject, None, &Case { plan, ledger, finding });
+    (statistics, verdict.err().map(failure))
 }
 
 impl Coverage {

@@ -15,6 +15,7 @@ use super::ledger::Ledger;
 use super::release::Release;
 use super::standalone::{Specification, Standalone};
 use super::types::Types;
+use crate::node_swarm::world::AddedFaults;
 
 type Work<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
 pub(super) type Client = Arc<dyn Fn(Rotation, &[u8]) -> Work<Bytes> + Send + Sync>;
@@ -32,7 +33,7 @@ pub(super) struct Subject {
     pub(super) generator: Arc<dyn Generator>,
     /// In each run.
     pub(super) requests: usize,
-    pub(super) is_in_world: bool,
+    pub(super) added: AddedFaults,
     pub(super) setup: Vec<Bytes>,
     pub(super) model: Option<MakeModel>,
     pub(super) invariants: Vec<Invariant>,
@@ -60,7 +61,7 @@ impl Subject {
             old,
             generator,
             requests: 60,
-            is_in_world: false,
+            added: AddedFaults::None,
             migration_keeps_answers: true,
             run_time_max: Duration::from_secs(120),
             setup,

@@ -25,6 +25,7 @@ use super::standalone::Model;
 use super::subject::{Client, Subject, Task};
 use super::types::{Request, Testable, Types, decoded, encoded};
 use crate::node_swarm::statistics::NodeStatistics;
+use crate::node_swarm::world::AddedFaults;
 use crate::real_process;
 
 const SEEDS: &str = "RAFT_SERVICE_SEEDS";
@@ -206,8 +207,8 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
 
     /// Adds the faults of machines and links that a [`WorldSwarm`](crate::node_swarm::WorldSwarm) draws from each seed. The
     /// checks stay the same. A report does not list these faults, and [`repeat`](Self::repeat) needs this call too.
-    pub const fn in_world(mut self) -> Self {
-        self.subject.is_in_world = true;
+    pub fn in_world(mut self) -> Self {
+        self.subject.added = AddedFaults::OfSeed;
         self
     }
 
@@ -250,6 +251,16 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
             )
         });
         runner::search(&self.subject, seeds.as_ref().unwrap_or(&self.seeds))
+    }
+
+    /// Runs one seed on its own. Its failure is not shrunk.
+    pub(in crate::node_swarm) fn run_one(
+        self,
+        seed: u64,
+        added: AddedFaults,
+    ) -> (NodeStatistics, Option<ServiceFailure>) {
+        let subject = Subject { added, ..self.subject };
+        runner::run_once(&subject, Plan::of_seed(&subject, seed))
     }
 
     /// Executes generated commands in processes with other clocks and random numbers ([`real_process::check_clock`]). Call it

@@ -19,7 +19,7 @@ pub(super) const KEYS: u8 = 8;
 pub(super) struct Lists(BTreeMap<u8, Vec<u64>>);
 
 /// The place of a number in its list, from 1.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Appended {
     pub(super) key: u8,
     pub(super) number: u64,

@@ -130,6 +130,15 @@ impl Kind {
         [Self::LASTING, Self::SUDDEN, Self::ORDERS].into_iter().flatten().copied()
     }
 
+    /// Whether the world adds it to the runs of another runner: a fault of a machine or a link that ends no process.
+    fn is_added(self) -> bool {
+        use Kind::{ClockJump, ClockRate, HoldBack, LateOffers, Network, RepeatedReports};
+        let ends = [Self::Crash, Self::ShutDown, Self::StopMember, Self::SmallDisk, Self::FullDisk];
+        Self::LASTING.contains(&self) && !ends.contains(&self)
+            || [ClockJump, ClockRate, HoldBack, LateOffers, Network, RepeatedReports]
+                .contains(&self)
+    }
+
     /// Whether it occurs only in the runs that have paid for its preparation. None of these goes without it.
     pub(super) const fn is_prepared(self) -> bool {
         matches!(
@@ -154,6 +163,7 @@ impl Kind {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others occur everywhere")]
     pub(super) fn occurs_in(self, setup: &Setup) -> bool {
         match self {
+            _ if setup.is_of_runner() => self.is_added(),
             Self::Split | Self::Merge | Self::Abort | Self::CrashInMerge => {
                 setup.deployment == Deployment::Shards
             }

@@ -1,7 +1,8 @@
 //! Random runs whose seed draws the deployment too, and in which every fault and every order applies to each.
 //!
 //! A `plan` has a `setup` and steps of some `kinds`. `programs` run on the machines of its `state`, and write what they do
-//! into the `ledger` and the `facts`. `truth`, `progress` and `aftermath` have the rules.
+//! into the `ledger` and the `facts`. `truth`, `progress` and `aftermath` have the rules. A plan may choose one of the
+//! other `runners` instead.
 
 mod aftermath;
 mod checked;
@@ -19,13 +20,14 @@ mod programs;
 mod progress;
 mod run;
 mod runner;
+mod runners;
 mod setup;
 mod state;
 mod statistics;
 mod truth;
 
-pub(super) use self::own_nodes::{added_faults, cause_added_faults};
+pub(super) use self::own_nodes::AddedFaults;
 pub use self::plan::WorldPlan;
 pub use self::runner::{ShardSwarm, WorldFailure, WorldSwarm};
-pub use self::setup::Deployment;
+pub use self::setup::{Deployment, Runner};
 pub use self::statistics::WorldStatistics;

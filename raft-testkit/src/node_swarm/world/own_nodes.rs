@@ -10,42 +10,76 @@ use tokio::time::{Instant, sleep_until};
 use super::faults::of_machine;
 use super::kinds::Kind;
 use super::plan::{Step, WorldPlan};
-use super::setup::{Deployment, Setup};
+use super::setup::{Deployment, Runner, Setup};
 use crate::node_swarm::machines::Machines;
-use crate::node_swarm::plan::{Fault, PlannedFault};
+use crate::node_swarm::plan::{Fault, NodePlan, PlannedFault};
 
-/// What the world adds to the run of another runner: faults of machines and links, which end no process.
-pub(in crate::node_swarm) fn added_faults(seed: u64, nodes: u64) -> Vec<PlannedFault> {
-    let mut plan = WorldPlan::of_nodes(seed, nodes.min(5));
-    let is_added = |step: &Step| match of_machine(step, nodes, nodes) {
-        Some(fault) => !matches!(fault, Fault::FailNext { .. } | Fault::FullDisk { .. }),
-        None => step.kind == Kind::Deafen,
-    };
-    plan.steps.retain(is_added);
-    plan.faults()
+/// The faults that the world adds to the runs of another runner.
+#[derive(Clone, Debug, Default)]
+pub(in crate::node_swarm) enum AddedFaults {
+    #[default]
+    None,
+    /// Those of [`WorldPlan::of_runner`].
+    OfSeed,
+    Of(Arc<WorldPlan>),
 }
 
-/// Causes the [`added_faults`] at a site from now on. Returns when all have ended, and its clocks and its network are repaired.
-pub(in crate::node_swarm) async fn cause_added_faults<Site: Send + Sync + 'static>(
-    site: Arc<Site>,
-    machines: fn(&Site) -> &Machines,
-    seed: u64,
-) {
-    let (begun, count) = (Instant::now(), machines(&site).ids().len() as u64);
-    let cause = |PlannedFault { at_millis, node, fault }| {
-        let site = Arc::clone(&site);
-        async move {
-            sleep_until(begun + Duration::from_millis(at_millis)).await;
-            machines(&site).cause(node, fault).await;
+impl AddedFaults {
+    pub(in crate::node_swarm) fn to(&self, mut plan: NodePlan) -> NodePlan {
+        if let Some(faults) = self.list(plan.seed, plan.nodes) {
+            plan.faults.extend(faults);
+            plan.faults.sort_by_key(|it| it.at_millis);
         }
-    };
-    added_faults(seed, count).into_iter().map(cause).collect::<JoinSet<()>>().join_all().await;
-    machines(&site).repair();
+        plan
+    }
+
+    /// The work of causing them at a site from now on. It ends when all have ended. Clocks and a network that they have
+    /// changed are repaired then.
+    pub(in crate::node_swarm) fn cause<Site: Send + Sync + 'static>(
+        &self,
+        site: Arc<Site>,
+        machines: fn(&Site) -> &Machines,
+        seed: u64,
+    ) -> Option<impl Future<Output = ()> + use<Site>> {
+        let (begun, faults) =
+            (Instant::now(), self.list(seed, machines(&site).ids().len() as u64)?);
+        let lasts =
+            |it: &PlannedFault| matches!(it.fault, Fault::Clock { .. } | Fault::Network { .. });
+        let needs_repair = faults.iter().any(lasts);
+        Some(async move {
+            let mut causing = JoinSet::new();
+            for PlannedFault { at_millis, node, fault } in faults {
+                let site = Arc::clone(&site);
+                causing.spawn(async move {
+                    sleep_until(begun + Duration::from_millis(at_millis)).await;
+                    machines(&site).cause(node, fault).await;
+                });
+            }
+            causing.join_all().await;
+            if needs_repair {
+                machines(&site).repair();
+            }
+        })
+    }
+
+    /// `None` if there are none. A step for a machine that the run lacks hits another one.
+    fn list(&self, seed: u64, machines: u64) -> Option<Vec<PlannedFault>> {
+        let mut plan = match self {
+            Self::None => return None,
+            Self::OfSeed => WorldPlan::of_runner(seed, Runner::Nodes),
+            Self::Of(plan) => WorldPlan::clone(plan),
+        };
+        plan.setup.voters = machines;
+        for node in plan.steps.iter_mut().flat_map(|it| [&mut it.node, &mut it.other]) {
+            *node = NodeId(1 + (node.get() - 1) % machines);
+        }
+        Some(plan.faults()).filter(|it| !it.is_empty())
+    }
 }
 
 impl WorldPlan {
     /// The plan of a seed for so many full voters and no other machine. Its [`faults`](Self::faults) fit a
-    /// [`NodePlan`](crate::node_swarm::NodePlan), or a simulation of your own.
+    /// [`NodePlan`], or a simulation of your own.
     ///
     /// # Panics
     /// Unless there are 1 to 5 nodes.

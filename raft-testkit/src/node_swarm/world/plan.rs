@@ -8,10 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::engines::KEYS;
 use super::kinds::Kind;
-use super::setup::{Deployment, ELECTION_MILLIS_MIN, Setup};
+use super::setup::{Deployment, ELECTION_MILLIS_MIN, Runner, Setup};
 
 /// The longest plan, and the longest step of one.
 const MILLIS_MAX: u64 = 120_000;
+/// The same with a runner, whose own bounds on time allow for no more.
+const RUNNER_MILLIS_MAX: u64 = 25_000;
 
 /// The course of a run of a [`WorldSwarm`](super::WorldSwarm). As text it is one line of JSON, and one more for each step.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -19,6 +21,10 @@ const MILLIS_MAX: u64 = 120_000;
 pub struct WorldPlan {
     /// Of everything that the plan does not determine.
     pub(super) seed: u64,
+    /// With a runner the steps are added to its own faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) runner: Option<Runner>,
+    #[serde(default = "Setup::of_runner", skip_serializing_if = "Setup::is_of_runner")]
     pub(super) setup: Setup,
     /// When a quorum becomes healthy. A step at this time is a lasting fault of a machine outside of it.
     pub(super) millis: u64,
@@ -62,6 +68,18 @@ impl WorldPlan {
         Self::of_deployment(seed, Deployment::ALL[(seed % 4) as usize])
     }
 
+    /// The plan of a seed for a runner. Its steps are the faults that `in_world` of that runner adds.
+    #[must_use]
+    pub fn of_runner(seed: u64, runner: Runner) -> Self {
+        if runner == Runner::Shards {
+            return Self::draw(seed, Setup::mild);
+        }
+        let mut plan = Self::draw(seed, |_| Setup::of_runner());
+        plan.steps.retain(|it| runner != Runner::Cores && it.at_millis < plan.millis);
+        plan.steps.iter_mut().for_each(|it| it.at_leader = false);
+        Self { runner: Some(runner), has_questions: false, has_bridge: false, ..plan }
+    }
+
     /// The seed of its run.
     #[must_use]
     pub const fn seed(&self) -> u64 {
@@ -74,7 +92,7 @@ impl WorldPlan {
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         let Self { has_questions, has_bridge, lets_others_rest, .. } = *self;
-        self.setup.features().any(|it| it == name)
+        self.runner.is_none() && self.setup.features().any(|it| it == name)
             || [(has_questions, "questions"), (has_bridge, "a bridge"), (lets_others_rest, "rest")]
                 .contains(&(true, name))
             || self.steps.iter().any(|it| {
@@ -93,9 +111,17 @@ impl WorldPlan {
         let prng = &mut Prng::new(seed ^ 0xD1B5_4A32_D192_ED03);
         let setup = setup(prng);
         let millis = if setup.is_mild { 10_000 } else { 2_000 } + prng.below(20_000);
-        let (has_questions, has_bridge, lets_others_rest, steps) = Default::default();
-        let mut plan =
-            Self { seed, setup, millis, has_questions, has_bridge, lets_others_rest, steps };
+        let (runner, has_questions, has_bridge, lets_others_rest, steps) = Default::default();
+        let mut plan = Self {
+            seed,
+            runner,
+            setup,
+            millis,
+            has_questions,
+            has_bridge,
+            lets_others_rest,
+            steps,
+        };
         let faults = plan.kinds(&[Kind::LASTING, Kind::SUDDEN].concat(), prng);
         let orders = plan.kinds(Kind::ORDERS, prng);
         let order_pause = if plan.setup.is_mild { 400 } else { *prng.pick(&[400, 1_500, 5_000]) };
@@ -175,7 +201,22 @@ impl WorldPlan {
         });
     }
 
+    const fn millis_max(&self) -> u64 {
+        if self.runner.is_some() { RUNNER_MILLIS_MAX } else { MILLIS_MAX }
+    }
+
     fn check(&self) -> Result<(), String> {
+        within("millis", self.millis, 0, self.millis_max())?;
+        let has_choices = self.has_questions || self.has_bridge || self.lets_others_rest;
+        match (self.runner, self.setup.is_of_runner()) {
+            (None, false) => self.check_setup(),
+            (Some(_), true) if !has_choices => Ok(()),
+            (Some(_), _) => Err("beside a `runner`, set only `seed` and `millis`".to_owned()),
+            (None, true) => Err("a plan needs a `setup` or a `runner`".to_owned()),
+        }
+    }
+
+    fn check_setup(&self) -> Result<(), String> {
         let Setup { voters, witnesses, spares, groups, election_millis, .. } = self.setup;
         let most_witnesses =
             if self.setup.deployment == Deployment::Shards { 0 } else { voters / 2 };
@@ -192,8 +233,7 @@ impl WorldPlan {
             .map_err(|why| format!("{why}: at most half of the voters, and none with shards"))?;
         within("spares", spares, 0, 2)?;
         within("groups", groups, 1, most_groups)?;
-        within("election_millis", election_millis, ELECTION_MILLIS_MIN, 600)?;
-        within("millis", self.millis, 0, MILLIS_MAX)
+        within("election_millis", election_millis, ELECTION_MILLIS_MIN, 600)
     }
 
     fn push(&mut self, step: Step) -> Result<(), String> {
@@ -203,8 +243,12 @@ impl WorldPlan {
         within("node", step.node.get(), 1, self.setup.machines())?;
         within("other", step.other.get(), 1, self.setup.machines())?;
         within("key", step.key.into(), 0, u64::from(KEYS) - 1)?;
-        within("millis", step.millis, 0, MILLIS_MAX)?;
-        let is_lasting = step.at_millis == self.millis && Kind::LASTING.contains(&step.kind);
+        within("millis", step.millis, 0, self.millis_max())?;
+        let is_at_end = step.at_millis == self.millis;
+        if self.runner.is_some_and(|it| it == Runner::Cores || is_at_end || step.at_leader) {
+            return Err("remove the step: a runner takes none at the plan's `millis` or `at_leader`, and cores none at all".to_owned());
+        }
+        let is_lasting = is_at_end && Kind::LASTING.contains(&step.kind);
         if !is_lasting && !step.kind.occurs_in(&self.setup) {
             return Err(format!(
                 "this setup has no {:?}: remove the step, or see in docs/testing/world.md what it needs",

@@ -52,8 +52,7 @@ pub(super) fn run(plan: &WorldPlan) -> Outcome {
         }
         let outcome =
             Outcome { statistics, violation: shared.violation(), events: shared.events() };
-        // Processes and the world refer to each other.
-        world.machines.ids().into_iter().for_each(|node| world.machines.crash(node));
+        world.machines.crash_all();
         outcome
     })
 }

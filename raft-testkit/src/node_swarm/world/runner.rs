@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use super::plan::WorldPlan;
-use super::run::{Outcome, run};
-use super::setup::{Deployment, Setup};
+use super::run::Outcome;
+use super::runners::run_chosen;
+use super::setup::{Deployment, Runner};
 use super::statistics::WorldStatistics;
 use crate::node_swarm::groups::{GroupFailure, GroupStatistics};
 use crate::seeds::{self, simplify};
@@ -35,7 +36,14 @@ const SHRINKING_SEEDS: u64 = 2;
 #[derive(Clone, Debug)]
 pub struct WorldSwarm {
     seeds: Range<u64>,
-    deployment: Option<Deployment>,
+    choice: Choice,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Choice {
+    OfSeed,
+    Deployment(Deployment),
+    Runner(Runner),
 }
 
 /// A run of a [`WorldSwarm`] in which a rule was violated.
@@ -70,14 +78,32 @@ impl WorldSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub const fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, deployment: None }
+        Self { seeds, choice: Choice::OfSeed }
     }
 
     /// Gives every run this deployment.
     #[must_use]
     pub const fn deployment(mut self, deployment: Deployment) -> Self {
-        self.deployment = Some(deployment);
+        self.choice = Choice::Deployment(deployment);
         self
+    }
+
+    /// Leaves every run to this runner, in place of a deployment. The runs have its faults and its rules, and the
+    /// [steps of the world](WorldPlan::of_runner) beside them.
+    #[must_use]
+    pub const fn runner(mut self, runner: Runner) -> Self {
+        self.choice = Choice::Runner(runner);
+        self
+    }
+
+    /// The plan of one of its seeds.
+    #[must_use]
+    pub fn plan(&self, seed: u64) -> WorldPlan {
+        match self.choice {
+            Choice::OfSeed => WorldPlan::of_seed(seed),
+            Choice::Deployment(deployment) => WorldPlan::of_deployment(seed, deployment),
+            Choice::Runner(runner) => WorldPlan::of_runner(seed, runner),
+        }
     }
 
     /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.
@@ -95,10 +121,7 @@ impl WorldSwarm {
     /// Runs the seeds until one fails. Returns the statistics of the runs, and the lowest seed that failed.
     #[must_use]
     pub fn search(&self) -> (WorldStatistics, Option<WorldFailure>) {
-        search(&self.seeds, |seed| match self.deployment {
-            Some(deployment) => WorldPlan::of_deployment(seed, deployment),
-            None => WorldPlan::of_seed(seed),
-        })
+        seeds::search(&self.seeds, |seed| carry_out(self.plan(seed)), WorldStatistics::merge)
     }
 
     /// Carries out a plan. Equal plans have equal runs.
@@ -119,7 +142,8 @@ impl WorldFailure {
         let without = |failure: &Self, part| {
             let mut smaller = failure.plan.clone();
             smaller.steps.drain(part);
-            (0..SHRINKING_SEEDS).find_map(|further| {
+            // Another seed would give a runner another setup.
+            (0..if smaller.runner.is_some() { 1 } else { SHRINKING_SEEDS }).find_map(|further| {
                 let plan =
                     WorldPlan { seed: smaller.seed.wrapping_add(further), ..smaller.clone() };
                 carry_out(plan).1.filter(|other| rule(other) == rule(failure))
@@ -143,10 +167,13 @@ impl WorldFailure {
 
 impl fmt::Display for WorldFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self { plan, violation, events }, features) =
-            (self, Vec::from_iter(self.plan.setup.features()));
+        let Self { plan, violation, events } = self;
+        let features = match plan.runner {
+            Some(runner) => format!("the runner {runner:?}"),
+            None => Vec::from_iter(plan.setup.features()).join(", "),
+        };
         writeln!(f, "seed {} fails with {} steps: {violation}", plan.seed, plan.steps.len())?;
-        writeln!(f, "it has {}\nthe last events:", features.join(", "))?;
+        writeln!(f, "it has {features}\nthe last events:")?;
         events.iter().try_for_each(|event| writeln!(f, "{event}"))
     }
 }
@@ -161,7 +188,8 @@ impl ShardSwarm {
     /// Runs the seeds until one fails. Returns the statistics, and the lowest seed that failed, without traces.
     #[must_use]
     pub fn search(&self) -> (GroupStatistics, Option<GroupFailure>) {
-        let (statistics, failure) = search(&self.seeds, |seed| WorldPlan::draw(seed, Setup::mild));
+        let (statistics, failure) =
+            WorldSwarm::of_seeds(self.seeds.clone()).runner(Runner::Shards).search();
         let failure = failure.map(|WorldFailure { plan, violation, events }| GroupFailure {
             seed: plan.seed,
             group: None,
@@ -173,14 +201,7 @@ impl ShardSwarm {
     }
 }
 
-fn search(
-    seeds: &Range<u64>,
-    plan: impl Fn(u64) -> WorldPlan + Sync,
-) -> (WorldStatistics, Option<WorldFailure>) {
-    seeds::search(seeds, |seed| carry_out(plan(seed)), WorldStatistics::merge)
-}
-
 fn carry_out(plan: WorldPlan) -> (WorldStatistics, Option<WorldFailure>) {
-    let Outcome { statistics, violation, events } = run(&plan);
+    let Outcome { statistics, violation, events } = run_chosen(&plan);
     (statistics, violation.map(|violation| WorldFailure { plan, violation, events }))
 }

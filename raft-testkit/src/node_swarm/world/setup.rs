@@ -21,11 +21,12 @@ pub(super) const RESERVE_BYTES: u64 = 1 << 20;
 pub(super) const LARGE_BYTES: usize = 40_000;
 
 /// What runs on the machines of a [`WorldSwarm`](super::WorldSwarm).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Deployment {
     /// Single nodes.
+    #[default]
     Nodes,
     /// Single nodes with a managed state machine. Clients repeat their commands in sessions.
     Service,
@@ -35,8 +36,28 @@ pub enum Deployment {
     Shards,
 }
 
+/// A runner that a [`WorldSwarm`](super::WorldSwarm) can choose. It brings its own setups, faults and rules.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Runner {
+    /// [`Swarm`](crate::swarm::Swarm). Cores have no machines, so the world adds no fault.
+    Cores,
+    /// [`NodeSwarm`](crate::node_swarm::NodeSwarm).
+    Nodes,
+    /// [`GroupSwarm`](crate::node_swarm::GroupSwarm).
+    Groups,
+    /// [`OperatorSwarm`](crate::node_swarm::OperatorSwarm).
+    Operator,
+    /// [`ServiceTest`](crate::service::ServiceTest), around the world's state machine.
+    Service,
+    /// [`ShardSwarm`](super::ShardSwarm). All its faults are steps of the world: its plans have a setup, and name no runner.
+    #[serde(skip)]
+    Shards,
+}
+
 /// The same for all machines. The founders are the first machines, and the witnesses the first founders.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Setup {
     pub(super) deployment: Deployment,
@@ -129,6 +150,15 @@ impl Setup {
             is_quiet: false,
             ..Self::draw(Deployment::Shards, prng)
         }
+    }
+
+    /// Of a plan with a [`Runner`], which has a setup of its own. Its steps name five machines.
+    pub(super) fn of_runner() -> Self {
+        Self { voters: 5, ..Self::default() }
+    }
+
+    pub(super) fn is_of_runner(&self) -> bool {
+        *self == Self::of_runner()
     }
 
     /// The machines that run from the beginning.
