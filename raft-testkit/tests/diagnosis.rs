@@ -138,6 +138,17 @@ fn healthy_cluster_has_no_outage_whatever_its_size_and_load() {
     }
 }
 
+#[test]
+fn one_run_gives_the_trace_and_the_recording_of_two() {
+    let (swarm, plan) = (NodeSwarm::of_seeds(0..0), plan(SEED, Vec::new()));
+    let (trace, recording) = swarm.trace_and_recording(&plan);
+    assert!(trace == swarm.trace(&plan) && !trace.records.is_empty());
+    // The files of the processes that end with the run are in any order.
+    let [one, other] = [recording, swarm.recording(&plan)].map(|it| Replay::of(it).unwrap());
+    assert_eq!((one.steps(), one.length()), (other.steps(), other.length()));
+    assert!(one.steps() > 0);
+}
+
 /// Injects each fault at up to so many places, prints the verdicts, and fails at a wrong answer.
 fn named_faults(seed: u64, places_max: usize) -> usize {
     let (mut counts, mut table) = (BTreeMap::new(), String::new());
@@ -284,10 +295,9 @@ fn plan(seed: u64, faults: Vec<PlannedFault>) -> NodePlan {
 }
 
 fn run(plan: &NodePlan) -> Run {
-    let files = NodeSwarm::of_seeds(0..0).recording(plan);
+    let (trace, files) = NodeSwarm::of_seeds(0..0).trace_and_recording(plan);
     let replay = Replay::of(without_crashed(&files, plan)).unwrap();
     assert!(replay.defect().is_none(), "{plan:?}");
-    let trace = NodeSwarm::of_seeds(0..0).trace(plan);
     let last = trace.records.iter().rfind(|it| {
         matches!(
             it.kind,

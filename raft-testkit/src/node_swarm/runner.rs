@@ -132,6 +132,13 @@ impl NodeSwarm {
         run::run(plan, (self.workload)(plan.seed), false).recording.into()
     }
 
+    /// The [`trace`](Self::trace) and the [`recording`](Self::recording) of a plan, from one run.
+    #[must_use]
+    pub fn trace_and_recording(&self, plan: &NodePlan) -> (Trace, Vec<u8>) {
+        let outcome = run::run(plan, (self.workload)(plan.seed), true);
+        (outcome.trace, outcome.recording.into())
+    }
+
     /// Finds a shorter run that violates the same rule. It takes up to a minute.
     #[must_use]
     pub fn shrink(&self, failure: NodeFailure) -> NodeFailure {
