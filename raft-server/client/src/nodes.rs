@@ -80,15 +80,8 @@ impl Nodes {
         {
             return NodeIndex(leader);
         }
-        let (now, count) = (Instant::now(), state.entries.len());
-        let start = state.next % count;
-        let preference = |index: &usize| {
-            let entry = &state.entries[*index];
-            let avoided = entry.avoid_until.filter(|until| now < *until);
-            (avoided, !entry.is_connected())
-        };
-        let order = (start..count).chain(0..start);
-        let index = order.min_by_key(preference).unwrap_or(start);
+        let now = Instant::now();
+        let index = state.in_turn(now);
         if state.entries[index].is_avoided(now) {
             // All nodes have failed recently: they are tried in turn.
             state.next = index + 1;
@@ -204,7 +197,7 @@ impl Nodes {
                 state.connect_in_background(other, &self.dialler, now, spread);
             }
         }
-        state.deselect(index.0);
+        state.deselect(index.0, now);
         false
     }
 
@@ -212,7 +205,7 @@ impl Nodes {
     pub(crate) fn avoid(&self, index: NodeIndex) {
         let now = Instant::now();
         let mut state = self.updated_state();
-        state.deselect(index.0);
+        state.deselect(index.0, now);
         state.entries[index.0].failed(now);
     }
 
@@ -402,11 +395,24 @@ impl State {
         }
     }
 
-    fn deselect(&mut self, index: usize) {
+    /// The first node from `next` on among those that are preferred.
+    fn in_turn(&self, now: Instant) -> usize {
+        let count = self.entries.len();
+        let start = self.next % count;
+        let preference = |index: &usize| {
+            let entry = &self.entries[*index];
+            let avoided = entry.avoid_until.filter(|until| now < *until);
+            (avoided, !entry.is_connected())
+        };
+        (start..count).chain(0..start).min_by_key(preference).unwrap_or(start)
+    }
+
+    fn deselect(&mut self, index: usize, now: Instant) {
         if self.leader == Some(index) {
             self.leader = None;
         }
-        if self.next % self.entries.len() == index {
+        // `next` may be a node that is down, whose turn this one has taken.
+        if self.next % self.entries.len() == index || self.in_turn(now) == index {
             self.next = index + 1;
         }
     }
@@ -567,6 +573,25 @@ mod tests {
             assert!(!nodes.redirected(NodeIndex(tried), None));
             assert_eq!(nodes.pick(Target::Leader).0, next, "after node {tried}");
         }
+    }
+
+    /// The turn of a node that is down goes to the next one, which must pass it on.
+    #[tokio::test]
+    async fn node_without_a_leader_is_left_although_the_one_before_it_is_down() {
+        let (endpoint, dialler) = node_and_dialler();
+        let address = endpoint.local_addr().unwrap().to_string();
+        let addresses = ["127.0.0.1:1".to_owned(), address, "127.0.0.1:3".to_owned()];
+        let nodes = Nodes::new(dialler, &addresses, TIMEOUT);
+        let node = tokio::spawn(accept_one(endpoint));
+        let connection = nodes.connection(NodeIndex(1)).await.unwrap();
+        nodes.state().entries[2].connected(connection);
+        for (tried, next) in [(1, 2), (2, 1), (1, 2)] {
+            assert_eq!(nodes.pick(Target::Leader).0, tried);
+            assert!(!nodes.redirected(NodeIndex(tried), None));
+            assert_eq!(nodes.pick(Target::Leader).0, next, "after node {tried}");
+        }
+        nodes.close();
+        node.await.unwrap();
     }
 
     #[tokio::test]
