@@ -217,6 +217,18 @@ fn program_repeats_the_plan_of_a_runner_whatever_the_environment_says() {
 }
 
 #[test]
+#[cfg(feature = "cli")]
+fn program_names_the_misspelt_field_of_a_plan() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("misspelt.plan");
+    std::fs::write(&path, text_of(&WorldPlan::of_seed(0)).replace("setup", "setpu")).unwrap();
+    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+    let error =
+        String::from_utf8(program.arg("repeat").arg(path).output().unwrap().stderr).unwrap();
+    assert!(error.contains("line 1: unknown field `setpu`"), "{error}");
+}
+
+#[test]
 fn wrong_plan_is_refused_with_its_line() {
     let text = text_of(&WorldPlan::of_seed(0));
     let first = text.lines().next().unwrap();
@@ -234,11 +246,16 @@ fn wrong_plan_is_refused_with_its_line() {
         (String::new(), "at least one line"),
         (first.replace(r#""groups":1"#, r#""groups":0"#), "line 1: `groups` is 0"),
         (step("crash", 9), "line 2: `node` is 9"),
-        (step("split", 1), "line 2: this setup has no Split"),
+        (step("split", 1), r#"line 2: this setup has no "split""#),
         (step("flood", 1), "line 2: unknown variant"),
         (r#"{"seed":1,"millis":9}"#.to_owned(), "line 1: a plan needs a `setup` or a `runner`"),
         (first.replacen('{', r#"{"runner":"nodes","#, 1), "line 1: beside a `runner`"),
-        (after(&runner("groups"), "crash", 1), "line 2: this setup has no Crash"),
+        (
+            after(&runner("groups"), "crash", 1),
+            r#"line 2: a runner takes no "crash", only "pause""#,
+        ),
+        (after(&runner("groups"), "pause", 1).replace("false", "true"), "`at_leader` to be false"),
+        (after(&runner("groups").replace('9', "0"), "pause", 1), "`at_millis` below"),
         (runner("service").replace('9', "30000"), "line 1: `millis` is 30000"),
         (after(&runner("cores"), "pause", 1), "line 2: remove the step"),
     ] {

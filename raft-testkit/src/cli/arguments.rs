@@ -70,7 +70,7 @@ pub(crate) enum Command {
         /// The plan.
         plan: PathBuf,
         /// Renders the trace of the run in this format.
-        #[arg(long, value_name = "FORMAT", help = format_help("Renders the trace of the run in this format"))]
+        #[arg(long, value_name = "FORMAT", help = format_help("Renders the trace of a run of whole nodes in this format"))]
         to: Option<Format>,
         #[command(flatten)]
         output: OutputOptions,
@@ -104,19 +104,19 @@ pub(super) struct SwarmArguments {
     /// Draws the deployment too, and checks progress and reports during the faults.
     #[arg(long, group = "with_plans", conflicts_with_all = ["cores", "groups", "operator", "shards"])]
     pub(super) world: bool,
-    /// Lets the world choose the runner of nodes, or the one that another flag names, and add faults of machines and links.
+    /// Adds faults of the world to the runs of nodes, or to those that another flag selects.
     #[arg(long, group = "with_plans")]
     pub(super) in_world: bool,
-    /// Runs a typed service with the checks of a `ServiceTest`.
+    /// Runs a typed service with the checks of a `ServiceTest`. Needs --in-world.
     #[arg(long, requires = "in_world", conflicts_with_all = ["cores", "groups", "operator", "shards", "world"])]
     pub(super) service: bool,
     /// Prints how often each feature has met each fault, and fails if a possible pair is missing.
     #[arg(long, requires = "world", conflicts_with_all = ["in_world", "cores", "groups", "operator", "shards", "service"])]
     pub(super) pairs: bool,
-    /// Looks for a shorter plan that fails in the same way, which takes up to some minutes.
+    /// Looks for a shorter plan that fails in the same way, which takes up to some minutes. Needs --world or --in-world.
     #[arg(long, requires = "with_plans")]
     pub(super) shrink: bool,
-    /// Prints the plan of the first seed, for `repeat`, and runs nothing.
+    /// Prints the plan of the first seed, for `repeat`, and runs nothing. Needs --world or --in-world.
     #[arg(long, requires = "with_plans", conflicts_with_all = ["pairs", "shrink"])]
     pub(super) plan: bool,
 }

@@ -119,7 +119,9 @@ fn repeat(
 ) -> Result<ExitCode, CommandError> {
     let io = |source| CommandError::Io { path: path.to_owned(), source };
     let text = std::fs::read_to_string(path).map_err(io)?;
-    if text.contains("\"setup\"") || text.contains("\"runner\"") {
+    // More than one, since any of them may be misspelt.
+    let fields_of_world = ["\"setup\"", "\"runner\"", "\"deployment\"", "\"at_leader\""];
+    if fields_of_world.iter().any(|it| text.contains(it)) {
         return world::repeat(path, &text, to.is_some());
     }
     let plan = NodePlan::read(&mut text.as_bytes()).map_err(io)?;

@@ -16,6 +16,10 @@ impl Machines {
     /// From now on the network is good, and the clocks have the right rate.
     pub(super) fn repair(&self) {
         self.network.set_conditions(Conditions::GOOD);
+        self.repair_clocks();
+    }
+
+    pub(super) fn repair_clocks(&self) {
         self.ids().into_iter().for_each(|node| self.get(node).change_clock(Duration::ZERO, 100));
     }
 

@@ -167,6 +167,10 @@ impl Network {
         }
     }
 
+    pub(super) fn common_conditions(&self) -> Conditions {
+        self.state().conditions
+    }
+
     pub(super) fn set_conditions(&self, conditions: Conditions) {
         self.state().conditions = conditions;
     }

@@ -33,8 +33,8 @@ impl AddedFaults {
         plan
     }
 
-    /// The work of causing them at a site from now on. It ends when all have ended. Clocks and a network that they have
-    /// changed are repaired then.
+    /// The work of causing them at a site from now on. It ends when all have ended. Clocks that they have changed are
+    /// repaired then, and a network that they have changed is as before.
     pub(in crate::node_swarm) fn cause<Site: Send + Sync + 'static>(
         &self,
         site: Arc<Site>,
@@ -43,9 +43,9 @@ impl AddedFaults {
     ) -> Option<impl Future<Output = ()> + use<Site>> {
         let (begun, faults) =
             (Instant::now(), self.list(seed, machines(&site).ids().len() as u64)?);
-        let lasts =
-            |it: &PlannedFault| matches!(it.fault, Fault::Clock { .. } | Fault::Network { .. });
-        let needs_repair = faults.iter().any(lasts);
+        let changes_clocks = faults.iter().any(|it| matches!(it.fault, Fault::Clock { .. }));
+        let changes_network = faults.iter().any(|it| matches!(it.fault, Fault::Network { .. }));
+        let conditions = machines(&site).network.common_conditions();
         Some(async move {
             let mut causing = JoinSet::new();
             for PlannedFault { at_millis, node, fault } in faults {
@@ -56,8 +56,11 @@ impl AddedFaults {
                 });
             }
             causing.join_all().await;
-            if needs_repair {
-                machines(&site).repair();
+            if changes_clocks {
+                machines(&site).repair_clocks();
+            }
+            if changes_network {
+                machines(&site).network.set_conditions(conditions);
             }
         })
     }
@@ -127,5 +130,26 @@ impl WorldPlan {
             _ => of_machine(step, self.setup.voters, machines),
         };
         Vec::from_iter(fault.map(|fault| PlannedFault { at_millis, node, fault }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node_swarm::conditions::Conditions;
+    use crate::node_swarm::observers::Observers;
+    use crate::node_swarm::shared::Shared;
+
+    #[tokio::test(start_paused = true)]
+    async fn runner_keeps_its_lossy_network_after_the_added_faults() {
+        let lossy = Conditions { is_ordered: false, lost: 123, ..Conditions::GOOD };
+        for kind in [Kind::ClockRate, Kind::Network] {
+            let mut plan = WorldPlan::of_runner(1, Runner::Groups);
+            plan.steps = vec![Step { kind, ..plan.steps[0] }];
+            let (shared, observers) = (Arc::new(Shared::new(1)), Observers::Groups(Vec::new()));
+            let site = Arc::new(Machines::new(&shared, 3, observers, lossy));
+            AddedFaults::Of(plan.into()).cause(Arc::clone(&site), |it| it, 1).unwrap().await;
+            assert_eq!(site.network.common_conditions(), lossy, "{kind:?}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, Write};
 use std::iter::repeat_n;
+use std::ops::Not;
 
 use raft_core::{NodeId, Prng};
 use serde::{Deserialize, Serialize};
@@ -29,13 +30,13 @@ pub struct WorldPlan {
     /// When a quorum becomes healthy. A step at this time is a lasting fault of a machine outside of it.
     pub(super) millis: u64,
     /// Whether each machine is asked after each fault whether a member may be stopped. That makes an idle cluster write.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_questions: bool,
     /// Whether the machines outside of the healthy quorum keep their links to each other, and to only one other machine.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_bridge: bool,
     /// Whether no client or report wakes those machines: the load pauses before the quorum is chosen, and avoids them afterwards.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) lets_others_rest: bool,
     #[serde(skip)]
     pub(super) steps: Vec<Step>,
@@ -245,18 +246,26 @@ impl WorldPlan {
         within("key", step.key.into(), 0, u64::from(KEYS) - 1)?;
         within("millis", step.millis, 0, self.millis_max())?;
         let is_at_end = step.at_millis == self.millis;
-        if self.runner.is_some_and(|it| it == Runner::Cores || is_at_end || step.at_leader) {
-            return Err("remove the step: a runner takes none at the plan's `millis` or `at_leader`, and cores none at all".to_owned());
-        }
         let is_lasting = is_at_end && Kind::LASTING.contains(&step.kind);
-        if !is_lasting && !step.kind.occurs_in(&self.setup) {
-            return Err(format!(
-                "this setup has no {:?}: remove the step, or see in docs/testing/world.md what it needs",
-                step.kind
-            ));
-        }
-        self.steps.push(step);
-        Ok(())
+        let name = |kind: Kind| serde_json::json!(kind).to_string();
+        Err(match self.runner {
+            Some(Runner::Cores) => "remove the step: cores have no machines".to_owned(),
+            Some(_) if is_at_end => "a runner needs `at_millis` below the plan's `millis`".into(),
+            Some(_) if step.at_leader => "a runner needs `at_leader` to be false".to_owned(),
+            Some(_) if !step.kind.occurs_in(&self.setup) => {
+                let kinds = Kind::all().filter(|it| it.occurs_in(&self.setup)).map(name);
+                let kinds = Vec::from_iter(kinds).join(", ");
+                format!("a runner takes no {}, only {kinds}", name(step.kind))
+            }
+            None if !is_lasting && !step.kind.occurs_in(&self.setup) => format!(
+                "this setup has no {}: remove the step, or see in docs/testing/world.md what it needs",
+                name(step.kind)
+            ),
+            _ => {
+                self.steps.push(step);
+                return Ok(());
+            }
+        })
     }
 }
 

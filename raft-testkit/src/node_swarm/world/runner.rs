@@ -138,6 +138,10 @@ impl WorldFailure {
     /// Finds a run with fewer steps that violates the same rule. It takes up to some minutes.
     #[must_use]
     pub fn shrink(self) -> Self {
+        self.shrink_by(|plan| carry_out(plan).1)
+    }
+
+    fn shrink_by(self, failure_of: impl Fn(WorldPlan) -> Option<Self>) -> Self {
         let rule = |failure: &Self| failure.violation.split(':').next().map(str::to_owned);
         let without = |failure: &Self, part| {
             let mut smaller = failure.plan.clone();
@@ -146,7 +150,7 @@ impl WorldFailure {
             (0..if smaller.runner.is_some() { 1 } else { SHRINKING_SEEDS }).find_map(|further| {
                 let plan =
                     WorldPlan { seed: smaller.seed.wrapping_add(further), ..smaller.clone() };
-                carry_out(plan).1.filter(|other| rule(other) == rule(failure))
+                failure_of(plan).filter(|other| rule(other) == rule(failure))
             })
         };
         simplify(self, |failure| failure.plan.steps.len(), without)
@@ -204,4 +208,21 @@ impl ShardSwarm {
 fn carry_out(plan: WorldPlan) -> (WorldStatistics, Option<WorldFailure>) {
     let Outcome { statistics, violation, events } = run_chosen(&plan);
     (statistics, violation.map(|violation| WorldFailure { plan, violation, events }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shrunk_plan_keeps_its_runner_its_seed_and_the_step_that_it_needs() {
+        let plan = WorldPlan::of_runner(1, Runner::Groups);
+        let needed = plan.steps[1];
+        let failure_of = |plan: WorldPlan| {
+            let fails = plan.steps.contains(&needed) || plan.seed != 1;
+            fails.then(|| WorldFailure { plan, violation: "a rule: x".into(), events: Vec::new() })
+        };
+        let shrunk = failure_of(plan.clone()).unwrap().shrink_by(failure_of);
+        assert_eq!(shrunk.plan, WorldPlan { steps: vec![needed], ..plan });
+    }
 }
