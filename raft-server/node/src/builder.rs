@@ -421,7 +421,7 @@ impl NodeBuilder {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
-            let life = starter.create_life(self.life, &core)?;
+            let life = starter.create_life(self.life, &core);
             let transport =
                 starter.start_transport(transport, &config, fingerprint, life.porter())?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {

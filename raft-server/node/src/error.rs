@@ -353,7 +353,7 @@ pub enum StartError {
         /// The kind that the data or the founders have.
         is_witness: bool,
     },
-    /// The node [allows a rollback](crate::NodeBuilder::allow_rollback), and is a witness or a founder with one.
+    /// Never returned: with a witness, [`allow_rollback`](crate::NodeBuilder::allow_rollback) changes nothing.
     #[error(
         "release 0.1.2 knows no witnesses, so this cluster cannot return to it: do not allow a rollback"
     )]

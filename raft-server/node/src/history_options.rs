@@ -42,7 +42,7 @@ impl NodeBuilder {
     }
 
     /// While its log has no record, the node acts as one of release 0.1.2, which cannot read a record. So its cluster gets no
-    /// identity and can return to that release, but has none of the guards of a history.
+    /// identity and can return to that release, but has none of the guards of a history. With a witness it changes nothing.
     #[must_use]
     pub const fn allow_rollback(mut self, allows: bool) -> Self {
         self.life.allows_rollback = allows;

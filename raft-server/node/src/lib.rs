@@ -115,6 +115,7 @@ mod snapshot_error;
 mod snapshots;
 mod source_io;
 mod start;
+mod state_version;
 mod term_floor;
 mod threads;
 pub mod typed;

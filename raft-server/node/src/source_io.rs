@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::{self, BufWriter, Read, Write};
+use std::sync::Once;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::{self, JoinHandle};
 
@@ -9,6 +10,9 @@ use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
 
 use crate::error::BoxError;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots";
 
 /// The most bytes that a writer passes to its reader at a time.
 const PIECE_BYTES_MAX: usize = 256 << 10;
@@ -36,6 +40,29 @@ enum State {
 }
 
 struct Pipe(SyncSender<Bytes>);
+
+/// Reads the bytes that the library puts before a captured state, and then that state. Its files cannot be linked then, which a
+/// process logs once.
+///
+/// # Errors
+/// Those of the state.
+pub fn read_after_prefix(
+    prefix: &mut Bytes,
+    state: &mut (impl SnapshotSource + ?Sized),
+    buffer: &mut [u8],
+) -> Result<usize, StorageFailure> {
+    static WARNING: Once = Once::new();
+    if !prefix.is_empty() {
+        return SnapshotSource::read(prefix, buffer);
+    }
+    let length = state.read(buffer)?;
+    if state.files_directory().is_some() {
+        WARNING.call_once(|| {
+            tracing::warn!(target: TARGET, "the files of a snapshot are copied: those of a shard or a managed state machine cannot be linked");
+        });
+    }
+    Ok(length)
+}
 
 impl Read for SourceReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

@@ -207,17 +207,15 @@ impl Starter {
 
     pub(crate) fn create_life(
         &self,
-        options: LifeOptions,
+        mut options: LifeOptions,
         core: &raft_core::Node,
-    ) -> Result<Box<Life>, StartError> {
-        let has_witness = core.config().is_witness() || core.membership().has_witnesses();
-        // Once the log has a record, the option has no effect.
-        if options.allows_rollback && has_witness && !core.membership().has_record() {
-            return Err(StartError::WitnessWithRollback);
-        }
+    ) -> Box<Life> {
+        // Every release that knows witnesses reads a record, so the option protects nothing.
+        options.allows_rollback &=
+            !core.config().is_witness() && !core.membership().has_witnesses();
         let snapshots = self.snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
         let begins_history = self.host.simulation().is_none_or(|host| host.has_history());
-        Ok(Box::new(Life::new(options, core, &snapshots, begins_history)))
+        Box::new(Life::new(options, core, &snapshots, begins_history))
     }
 
     fn report(&self, position: &Position) {

@@ -180,9 +180,20 @@ async fn witness_is_refused_beside_an_earlier_release_and_while_a_rollback_is_al
             world.node(1).add_witness(peer(3), LONG).await,
             refused(MembershipRefusal::WitnessUnsupported)
         );
-        let started = world.start(3, true, |it| it.allow_rollback(true)).await;
-        assert!(matches!(started, Err(StartError::WitnessWithRollback)));
     }
+}
+
+/// The runbook of an upgrade sets it on every member.
+#[tokio::test(start_paused = true)]
+async fn allowing_a_rollback_changes_nothing_with_a_witness() {
+    let mut world = World::default();
+    for id in [1, 2, 3] {
+        let founders = voters(&[1, 2]).with_witness(NodeId(3));
+        world.start(id, id == 3, |it| it.bootstrap(founders).allow_rollback(true)).await.unwrap();
+    }
+    world.site.until(3, |it| it.id.is_some()).await;
+    world.site.stop(&[2]).await;
+    world.site.write(1, "first").await;
 }
 
 #[tokio::test(start_paused = true)]

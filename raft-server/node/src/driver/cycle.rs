@@ -173,6 +173,10 @@ impl Driver {
     /// and messages come before requests, so that one append carries the consequences of all.
     fn cycle(&mut self, now: Timestamp) -> ControlFlow<StopReason> {
         let mut arrivals = self.arrivals.take().unwrap_or_default();
+        self.shared
+            .managed
+            .iter()
+            .for_each(|it| self.review.on_version_wanted(it.version_wanted()));
         self.review.begin_cycle(now, arrivals.has_rare);
         let has_paused = self.advance_time(now);
         let applied = self.core.applied_index();

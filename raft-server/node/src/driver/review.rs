@@ -17,9 +17,16 @@ pub(super) struct Review {
     pub(super) due_at: Timestamp,
     /// Whether the last review found the group asleep, with nothing that later writes could bring up.
     pub(super) covers_rests: bool,
+    /// The version that a managed state machine wanted in the last cycle.
+    version_wanted: u32,
 }
 
 impl Review {
+    /// Other threads change that version, and a leader has the members agree on it.
+    pub(super) fn on_version_wanted(&mut self, version: u32) {
+        self.is_flagged |= mem::replace(&mut self.version_wanted, version) != version;
+    }
+
     pub(super) fn begin_cycle(&mut self, now: Timestamp, has_rare_arrivals: bool) {
         self.is_on = mem::take(&mut self.is_flagged) || has_rare_arrivals || now >= self.due_at;
     }

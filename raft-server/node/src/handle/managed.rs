@@ -7,6 +7,7 @@ use raft_core::{LogId, Refusal, RoleKind};
 use tokio::time::{sleep, timeout};
 
 use super::node_handle::NodeHandle;
+use super::retries::Attempts;
 use crate::consistency::Consistency;
 use crate::error::{CommandError, ProposeError};
 use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome};
@@ -24,7 +25,7 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(1);
 /// A call of [`NodeHandle::upgrade`], until it is dropped.
 struct Upgrading<'a>(&'a ManagedView);
 
-/// A managed state machine. Each request is made once.
+/// A managed state machine. Each request is made once, unless its name ends with `within`.
 impl NodeHandle {
     /// The version that the state machine runs at this node, and the latest one that this program contains.
     #[must_use]
@@ -40,7 +41,57 @@ impl NodeHandle {
         self.begun().await?;
         match Outcome::of(&self.propose(Envelope::Open { owner }.around(&[])).await?) {
             (Outcome::Opened(session), _) => Ok(session),
+            (Outcome::OtherVersion, _) => Err(ProposeError::from(Refusal::NotReady).into()),
             (other, _) => unreachable!("{other:?} is not the outcome of opening a session"),
+        }
+    }
+
+    /// As [`open_session`](Self::open_session), and again through elections.
+    ///
+    /// # Errors
+    /// The last error of `open_session`.
+    pub async fn open_session_within(
+        &self,
+        owner: &str,
+        time_max: Duration,
+    ) -> Result<u64, CommandError> {
+        self.repeat(true, time_max, || self.open_session(owner)).await
+    }
+
+    /// As [`execute`](Self::execute), and again while it is refused for a reason that passes. A command with an id is also
+    /// proposed again after an unknown outcome.
+    ///
+    /// # Errors
+    /// The last error of `execute`. It is [`ProposeError::Unknown`] if an earlier attempt may have taken effect.
+    pub async fn execute_within(
+        &self,
+        id: Option<CommandId<'_>>,
+        command: &Bytes,
+        time_max: Duration,
+    ) -> Result<Bytes, CommandError> {
+        self.repeat(id.is_some(), time_max, || self.execute(id, command)).await
+    }
+
+    async fn repeat<T, F: Future<Output = Result<T, CommandError>>>(
+        &self,
+        is_idempotent: bool,
+        time_max: Duration,
+        request: impl Fn() -> F,
+    ) -> Result<T, CommandError> {
+        let unknown = || ProposeError::Unknown { leader: self.leadership().leader }.into();
+        let (mut attempts, mut may_be_executed) = (Attempts::within(time_max), false);
+        loop {
+            let outcome = timeout(attempts.left(), request()).await.map_err(|_| unknown())?;
+            if may_be_executed && matches!(outcome, Err(CommandError::SessionEnded)) {
+                return Err(unknown());
+            }
+            let Err(CommandError::Node(error)) = &outcome else { return outcome };
+            let is_unknown = matches!(error, ProposeError::Unknown { .. });
+            may_be_executed |= is_unknown;
+            let passes = is_unknown && is_idempotent || self.proposal_passes(error).await;
+            if !passes || !attempts.pause().await {
+                return if may_be_executed { Err(unknown()) } else { outcome };
+            }
         }
     }
 
@@ -76,6 +127,8 @@ impl NodeHandle {
                 if view.state().version == view.version_max {
                     return Ok(view.version_max);
                 }
+                // The driver of an idle group runs no cycle by itself.
+                self.status().await;
                 sleep(PAUSE).await;
             }
             Err(ProposeError::from(self.redirection()).into())
@@ -115,7 +168,8 @@ impl NodeHandle {
                 let applied = node.shared().applied.get();
                 let (leading, due) = (node.shared().leading.get(), node.due_envelope(&view));
                 let is_compacted = due.is_some() || node.drop_earlier_entries(&view).await;
-                if let Some((envelope, term)) = due.zip(leading)
+                let is_held = view.state().is_held;
+                if let Some((envelope, term)) = due.zip(leading).filter(|_| !is_held)
                     && unknown.is_none_or(|(earlier, last)| earlier != term || applied >= last)
                     && node.propose_in_term(term, envelope.around(&[])).await.is_err()
                 {
@@ -127,8 +181,15 @@ impl NodeHandle {
                 } else if !is_compacted {
                     let _ = timeout(compaction_pause, history.changed()).await;
                     compaction_pause = compaction_pause.saturating_mul(2);
-                } else if history.changed().await.is_err() {
-                    return;
+                } else {
+                    tokio::select! {
+                        biased;
+                        changed = history.changed() => if changed.is_err() { return },
+                        // The leader of an idle group has to look at the versions again.
+                        () = view.released.notified() => if let Some(node) = handle() {
+                            node.status().await;
+                        },
+                    }
                 }
             }
         };

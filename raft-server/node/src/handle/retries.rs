@@ -100,18 +100,23 @@ impl NodeHandle {
             let outcome = timeout(attempts.left(), self.propose_once(command.clone(), term)).await;
             let outcome =
                 outcome.map_err(|_| ProposeError::Unknown { leader: self.leadership().leader })?;
-            let forwards =
-                |settings: &Settings| settings.follower_proposals == FollowerProposals::Forward;
-            let passes = if let Err(ProposeError::Refused(refusal)) = outcome {
-                self.passes(refusal, forwards).await
-            } else if let Err(ProposeError::OtherTerm { required, current }) = outcome {
-                current < required
-            } else {
-                matches!(outcome, Err(ProposeError::Restoring { .. }))
-            };
-            if !passes || !attempts.pause().await {
+            let Err(error) = &outcome else { return outcome };
+            if !self.proposal_passes(error).await || !attempts.pause().await {
                 return outcome;
             }
+        }
+    }
+
+    /// Whether a command had no effect, for a reason that passes.
+    pub(super) async fn proposal_passes(&self, error: &ProposeError) -> bool {
+        let forwards =
+            |settings: &Settings| settings.follower_proposals == FollowerProposals::Forward;
+        if let ProposeError::Refused(refusal) = *error {
+            self.passes(refusal, forwards).await
+        } else if let ProposeError::OtherTerm { required, current } = error {
+            current < required
+        } else {
+            matches!(error, ProposeError::Restoring { .. })
         }
     }
 

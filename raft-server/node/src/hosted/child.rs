@@ -3,7 +3,7 @@
 use raft_core::{LogId, LogIndex, Membership};
 
 use crate::bootstrap::Bootstrap;
-use crate::history::record::{History, Recorded};
+use crate::history::record::{Agreement, History, Recorded};
 use crate::history::{HistoryId, Origin, origin};
 use crate::new_cluster::NewCluster;
 
@@ -11,6 +11,12 @@ use crate::new_cluster::NewCluster;
 #[must_use]
 pub fn history_of(membership: &Membership) -> Option<HistoryId> {
     Some(HistoryId(Recorded::read(&membership.record()?)?.history.id))
+}
+
+/// Whether the record of a membership has an agreement with this name.
+#[must_use]
+pub fn has_agreement(membership: &Membership, name: &str) -> bool {
+    membership.record().is_some_and(|it| Agreement::all_in(&it).contains_key(name))
 }
 
 /// The identity of the group that splits off a history at this index.

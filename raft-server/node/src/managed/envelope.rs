@@ -34,14 +34,18 @@ pub(crate) enum Envelope<'a> {
     },
 }
 
+/// What precedes the output of an entry with an envelope.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// The output of the state machine follows.
     Executed,
+    /// This session is open.
     Opened(u64),
+    /// An earlier attempt was executed.
     OutputNotKept,
+    /// The session does not exist, or has executed a later command.
     SessionEnded,
-    /// The cluster has switched since the command was checked.
+    /// The entry had no effect, and is proposed again. The cluster has switched since its command was checked.
     OtherVersion,
 }
 
@@ -59,7 +63,9 @@ impl<'a> Envelope<'a> {
 }
 
 impl Outcome {
-    pub(crate) fn before(self, output: &[u8]) -> Bytes {
+    /// The output of an entry with this outcome.
+    #[must_use]
+    pub fn before(self, output: &[u8]) -> Bytes {
         joined(&self, output)
     }
 

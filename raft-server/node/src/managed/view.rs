@@ -5,10 +5,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use raft_core::LogIndex;
+use raft_core::ports::StorageFailure;
+use tokio::sync::Notify;
 
 use super::envelope::{CommandId, Envelope, MARK};
 use crate::encoding::EncodingError;
 use crate::error::StreamError;
+use crate::state_version::readable;
 
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
@@ -18,12 +21,15 @@ pub(crate) const OF_OUTPUTS: std::ops::Range<u32> = 2 << 30..3 << 30;
 
 const SKIPPED_MAX: usize = 1 << 16;
 
+/// What a managed state machine shares with the handles and the driver of its node.
 #[derive(Debug)]
-pub(crate) struct ManagedView {
+pub struct ManagedView {
     pub(crate) version_max: u32,
     /// Whether a command decodes in a version.
     pub(crate) check: fn(u32, &[u8]) -> Result<(), EncodingError>,
     pub(crate) state: Mutex<ViewState>,
+    /// Notified when the state machine is no longer held.
+    pub(crate) released: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -34,6 +40,8 @@ pub(crate) struct ViewState {
     /// While the log has entries of the earlier version.
     pub(crate) switched_at: Option<LogIndex>,
     pub(crate) waits_for_command: bool,
+    /// Whether the state machine would ignore the beginning and a switch now.
+    pub(crate) is_held: bool,
     /// The calls of `NodeHandle::upgrade` in progress.
     pub(crate) upgrades: usize,
     /// The latest commands that were not executed, ascending.
@@ -41,6 +49,44 @@ pub(crate) struct ViewState {
 }
 
 impl ManagedView {
+    /// For a program with these versions at most. `check` tells whether a command decodes in a version.
+    #[must_use]
+    pub fn new(
+        version_max: u32,
+        check: fn(u32, &[u8]) -> Result<(), EncodingError>,
+        waits_for_command: bool,
+    ) -> Self {
+        let state = Mutex::new(ViewState { waits_for_command, ..ViewState::default() });
+        Self { version_max, check, state, released: Notify::new() }
+    }
+
+    /// States the version of the [record](super::record::Record), and that of the state machine.
+    pub fn publish(&self, of_record: Option<u32>, of_machine: u32) {
+        let mut state = self.state();
+        (state.version, state.has_begun) = (of_record.unwrap_or(of_machine), of_record.is_some());
+    }
+
+    /// States whether the state machine would ignore the beginning and a switch, so that the leader neither proposes
+    /// them nor ends the rollback by an agreement.
+    pub fn hold(&self, is_held: bool) {
+        if std::mem::replace(&mut self.state().is_held, is_held) && !is_held {
+            self.released.notify_one();
+        }
+    }
+
+    /// Checks that a state machine runs the version of its data. Another one would execute the same entries differently.
+    ///
+    /// # Errors
+    /// They say which program to start.
+    pub fn check_version(&self, of_cluster: u32, own: u32) -> Result<(), StorageFailure> {
+        (readable(of_cluster, self.version_max)? == own).then_some(()).ok_or_else(|| {
+            StorageFailure::of(format!(
+                "the data has version {of_cluster} of the state machine, and this program runs version {own}: start a \
+                 program that begins with version {of_cluster}, and upgrade with `Upgrade` or `DiskMachine::upgrade`"
+            ))
+        })
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, ViewState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -48,7 +94,7 @@ impl ManagedView {
     /// The highest version that this node makes the members agree on, if it leads.
     pub(crate) fn version_wanted(&self) -> u32 {
         let state = self.state();
-        if state.waits_for_command && state.upgrades == 0 {
+        if state.is_held || state.waits_for_command && state.upgrades == 0 {
             state.version
         } else {
             self.version_max

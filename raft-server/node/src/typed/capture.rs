@@ -8,9 +8,9 @@ use raft_storage::file_set::{self, CapturedFiles};
 
 use super::scratch::ScratchPath;
 use super::state_stream::{StateReader, StateWriter};
-use super::state_version::{header, version_in};
 use crate::error::BoxError;
 use crate::source_io::WrittenSource;
+use crate::state_version::{header, version_in};
 
 /// A state that is fixed for a snapshot, and how to produce it. The node may drop it unread.
 pub struct Capture(Box<dyn FnOnce(u32) -> Box<dyn SnapshotSource> + Send>);

@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::digest::{of_unordered_bytes, of_value};
 use super::machine::TypedMachine;
-use super::state_version::readable;
 use crate::encoding::{decode, encode};
+use crate::state_version::readable;
 
 /// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
 /// the latest snapshot and the log restore the rest. Members that begin with different states

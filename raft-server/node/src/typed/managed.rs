@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::io::Read;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -15,15 +15,18 @@ use raft_core::ports::{
 use raft_core::{ClusterId, LogId, LogIndex, Membership};
 
 use super::digest::{mixed, of_unordered_bytes};
-use super::state_version::readable;
 use super::versioned::Versioned;
 use crate::builder::NodeBuilder;
 use crate::encoding::decode;
-use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome, joined};
-use crate::managed::record::{Record, response};
+use crate::managed::envelope::{CommandId, MARK, Outcome, joined};
+use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
 use crate::managed::view::{AGREEMENT, ManagedView, OF_OUTPUTS};
-use crate::source_io::SourceReader;
+use crate::source_io::{SourceReader, read_after_prefix};
+use crate::state_version::readable;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::managed";
 
 /// The format of an encoded record.
 const FORMAT: u32 = 1;
@@ -62,18 +65,25 @@ impl NodeBuilder {
     /// As [`state_machine`](Self::state_machine). The node also serves [sessions](crate::NodeHandle::open_session), and
     /// switches to the machine's latest version once every member contains it. Propose with a [`TypedHandle`](super::TypedHandle).
     #[must_use]
-    pub fn managed<M: Versioned>(mut self, machine: Managed<M>) -> Self {
-        self.managed = Some(Arc::clone(&machine.view));
-        self.supports(AGREEMENT, M::VERSION_MAX.into()).state_machine(machine)
+    pub fn managed<M: Versioned>(self, machine: Managed<M>) -> Self {
+        self.managed_through(Arc::clone(&machine.view)).state_machine(machine)
+    }
+
+    /// For a host whose state machine keeps the [record](crate::hosted::ManagedRecord) itself, as a shard does.
+    #[must_use]
+    pub fn managed_through(mut self, view: Arc<ManagedView>) -> Self {
+        let version_max = view.version_max.into();
+        self.managed = Some(view);
+        self.supports(AGREEMENT, version_max)
     }
 }
 
 impl<M: Versioned> Managed<M> {
     /// A machine on disk also needs a [`directory`](Self::directory).
     pub fn new(machine: M) -> Self {
-        let (record, file, cluster, restored_from, flushed, engine_index, outputs, state) =
+        let (record, file, cluster, restored_from, flushed, engine_index, outputs) =
             Default::default();
-        let view = Arc::new(ManagedView { version_max: M::VERSION_MAX, check: M::check, state });
+        let view = Arc::new(ManagedView::new(M::VERSION_MAX, M::check, false));
         Self {
             machine,
             record,
@@ -134,7 +144,6 @@ impl<M: Versioned> Managed<M> {
             }
             Some(output)
         };
-        id.inspect(|id| self.record.on_executed(*id, output.as_deref()));
         Ok(output)
     }
 
@@ -148,21 +157,12 @@ impl<M: Versioned> Managed<M> {
         Ok(())
     }
 
-    /// Another version would execute the same entries differently.
     fn check_version(&self, of_cluster: u32) -> Result<(), StorageFailure> {
-        let own = self.machine.version();
-        (readable(of_cluster, M::VERSION_MAX)? == own).then_some(()).ok_or_else(|| {
-            StorageFailure::of(format!(
-                "the data has version {of_cluster} of the state machine, and this program runs version {own}: start a \
-                 program that begins with version {of_cluster}, and upgrade with `Upgrade` or `DiskMachine::upgrade`"
-            ))
-        })
+        self.view.check_version(of_cluster, self.machine.version())
     }
 
     fn publish(&self) {
-        let version = self.record.version.unwrap_or_else(|| self.machine.version());
-        let mut state = self.view.state();
-        (state.version, state.has_begun) = (version, self.record.version.is_some());
+        self.view.publish(self.record.version, self.machine.version());
     }
 
     fn encoded(&self) -> Bytes {
@@ -231,28 +231,24 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn apply(&mut self, at: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
-        let unsupported = |reason| ApplyError::Unsupported { reason };
-        let opened = Envelope::of(entry).map_err(|_| {
-            unsupported("a later release has written it: upgrade this node".to_owned())
-        })?;
+        let due = self.record.due(entry)?;
         if let Some(version) = self.record.version.filter(|_| at.index > self.engine_index) {
-            self.check_version(version).map_err(|failure| unsupported(failure.reason))?;
+            self.check_version(version)
+                .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
         }
         self.unrecorded_bytes += ENTRY_BYTES + entry.len() as u64;
-        let Some((envelope, command)) = opened else {
-            return Ok(self.execute(at, None, entry)?.unwrap_or_default());
-        };
-        match (envelope, self.record.version) {
+        match due {
+            Due::Bare => return Ok(self.execute(at, None, entry)?.unwrap_or_default()),
             // A leader that has lost its file begins again. All members then have its empty record.
-            (Envelope::Begin(version), earlier) => {
+            Due::Begin(version) => {
                 self.record = Record::default();
-                self.set_version(at, earlier.unwrap_or(version))?;
+                self.set_version(at, version)?;
                 self.create_file()?;
             }
-            (_, None) => {
+            Due::RecordLost => {
                 Err(StorageFailure::of("its file `sessions` is lost: replace this member"))?
             }
-            (Envelope::Switch(to), Some(from)) if to > from => {
+            Due::Switch(to) => {
                 if at.index > self.engine_index && to <= M::VERSION_MAX {
                     self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
                     self.machine.upgrade(at)?;
@@ -260,17 +256,21 @@ impl<M: Versioned> StateMachine for Managed<M> {
                 self.view.state().switched_at = Some(at.index);
                 self.set_version(at, to)?;
             }
-            (Envelope::Switch(_), Some(_)) => {}
-            (Envelope::Open { owner }, Some(_)) => {
-                return Ok(Outcome::Opened(self.record.open(owner, at)).before(&[]));
+            Due::Nothing => {}
+            Due::Open(owner) => {
+                return Ok(Outcome::Opened(self.record.open(owner, at, 0)).before(&[]));
             }
-            (Envelope::Command { version, id }, Some(current)) => {
-                let earlier = id.and_then(|id| self.record.response_to(id));
-                if earlier.is_none() && version == current {
-                    return Ok(response(self.execute(at, id, &command)?.as_deref()));
-                }
+            Due::Execute(id, command) => {
+                let output = self.execute(at, id, &command)?;
+                return Ok(self.record.on_executed(id, output.as_deref()));
+            }
+            Due::Repeated(response) => {
                 self.view.on_skipped(at.index);
-                return Ok(earlier.unwrap_or_else(|| Outcome::OtherVersion.before(&[])));
+                return Ok(response);
+            }
+            Due::Refused(outcome, _) => {
+                self.view.on_skipped(at.index);
+                return Ok(outcome.before(&[]));
             }
         }
         Ok(Bytes::new())
@@ -336,6 +336,17 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn state_check(&self) -> Option<StateCheck> {
+        // A node asks for this when it starts, and shares the view only if it manages the machine.
+        if Arc::strong_count(&self.view) == 1 {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    target: TARGET,
+                    "a `Managed` state machine runs without sessions and upgrades: pass it to `NodeBuilder::managed`, or \
+                     as a `GroupMachine::managed` to `create_with` and `recover_with`"
+                );
+            });
+        }
         let of_machine = self.machine.state_check();
         Some(Arc::new(move |at, beginning| match split_head(beginning) {
             Some((_, record)) => check_format::<M>(record),
@@ -390,7 +401,7 @@ fn decoded<M: Versioned>(record: &[u8]) -> Result<Encoded, StorageFailure> {
 
 impl<S: std::ops::DerefMut<Target: SnapshotSource> + Send> SnapshotSource for Prefixed<S> {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
-        if self.0.is_empty() { self.1.read(buffer) } else { self.0.read(buffer) }
+        read_after_prefix(&mut self.0, &mut *self.1, buffer)
     }
 
     fn size_estimate(&self) -> Option<u64> {

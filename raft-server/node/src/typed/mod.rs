@@ -27,7 +27,6 @@ mod readers;
 mod requests;
 mod scratch;
 mod state_stream;
-mod state_version;
 mod stream;
 mod versioned;
 

@@ -10,10 +10,10 @@ use raft_core::ports::SnapshotSource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::state_version::{Header, header, version_in};
 use crate::encoding::{decode, encode};
 use crate::error::BoxError;
 use crate::source_io::SourceReader;
+use crate::state_version::{Header, header, version_in};
 
 /// The bytes that are buffered on both sides.
 const BUFFER_BYTES: usize = 64 << 10;

@@ -76,6 +76,16 @@ where
         Self { old: Some(InMemory(initial)), new: None }
     }
 
+    /// A state after the switch.
+    pub const fn switched(state: New) -> Self {
+        Self { old: None, new: Some(InMemory(state)) }
+    }
+
+    /// The state before the switch, or the state after it.
+    pub fn states(&mut self) -> (Option<&mut Old>, Option<&mut New>) {
+        (self.old.as_mut().map(|it| &mut it.0), self.new.as_mut().map(|it| &mut it.0))
+    }
+
     fn current(&mut self) -> &mut dyn StateMachine {
         match &mut self.old {
             Some(old) => old,

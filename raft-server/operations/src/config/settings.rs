@@ -134,7 +134,7 @@ settings! {
         confirm_history: String, "RAFT_SERVER_CONFIRM_HISTORY", ClusterId, text("none"), "16 hexadecimal digits";
         /// Keep a rollback possible after a rolling upgrade from release 0.1.2 or earlier. While any member has this
         /// set, the cluster does not record its history id, and so is not protected against a second cluster that is
-        /// bootstrapped by accident.
+        /// bootstrapped by accident. With a witness it changes nothing.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         allow_rollback: bool, "RAFT_SERVER_ALLOW_ROLLBACK", Boolean, value(bool::default()), "-";
         /// The initial members of a new cluster, including this node. After the first start, the node uses them only as

@@ -184,6 +184,7 @@ pub enum Problem {
     UnknownWitness(u64),
     #[error("the witnesses alone would be a quorum: name at most half of the members")]
     WitnessMajority,
+    /// Never found: with a witness the setting changes nothing.
     #[error("earlier releases have no witnesses: remove allow_rollback or witnesses")]
     WitnessWithRollback,
     /// A rule that the settings of the algorithm follow, whether a node or the cluster has them.

@@ -13,12 +13,12 @@ pub(super) fn witnesses(settings: &mut Settings, findings: &mut Findings) -> Vec
     ids.sort_unstable();
     ids.dedup();
     let members = settings.members.as_ref().map_or(&[][..], |it| &it.0);
-    let is_unknown = |id: &u64| members.iter().all(|it| it.id != *id || it.client.is_empty());
+    // Under etcd's flags no member has a native port.
+    let has_ports = members.iter().any(|it| !it.client.is_empty());
+    let is_unknown =
+        |id: &u64| members.iter().all(|it| it.id != *id || has_ports && it.client.is_empty());
     findings.problems.extend(ids.iter().copied().filter(is_unknown).map(Problem::UnknownWitness));
     findings.problems.extend((2 * ids.len() > members.len()).then_some(Problem::WitnessMajority));
-    if !ids.is_empty() && settings.allow_rollback == Some(true) {
-        findings.problems.push(Problem::WitnessWithRollback);
-    }
     if settings.node_id.is_some_and(|own| ids.contains(&own)) {
         settings.log_store = Some(LogStoreKind::Files);
         settings.memory_bytes.get_or_insert(Size(MemoryBudget::BYTES_MIN));
