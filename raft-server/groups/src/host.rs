@@ -10,6 +10,7 @@ use raft_server_node::{BoxError, CapturedState, HistoryId, NodeHandle, Removal, 
 
 use crate::connections::UnknownGroup;
 use crate::error::GroupError;
+use crate::group_machine::GroupMachine;
 use crate::life::{self, Open};
 use crate::limits::group_settings;
 use crate::observation::{HostEvents, HostExplanation, HostStatus};
@@ -69,7 +70,21 @@ impl GroupHost {
         start: Start,
         machine: impl StateMachine,
     ) -> Result<NodeHandle, GroupError> {
-        self.create_member(group, start, Some(Box::new(machine))).await
+        self.create_with(group, start, GroupMachine::plain(machine)).await
+    }
+
+    /// As [`create`](Self::create), also for a [managed](GroupMachine::managed) machine, which has sessions and rolling
+    /// upgrades. Recover such a group with [`recover_with`](Self::recover_with).
+    ///
+    /// # Errors
+    /// Those of `create`.
+    pub async fn create_with(
+        &self,
+        group: GroupId,
+        start: Start,
+        machine: GroupMachine,
+    ) -> Result<NodeHandle, GroupError> {
+        self.create_member(group, start, Some(machine)).await
     }
 
     /// As [`create`](Self::create), for a [witness](raft_server_node::NodeBuilder::witness). A host may be a witness in some
@@ -89,7 +104,7 @@ impl GroupHost {
         &self,
         group: GroupId,
         start: Start,
-        machine: Option<Box<dyn StateMachine>>,
+        machine: Option<GroupMachine>,
     ) -> Result<NodeHandle, GroupError> {
         let parts = self.parts();
         if start.founders().is_some_and(|founders| !founders.contains(parts.identity.node)) {
@@ -107,7 +122,15 @@ impl GroupHost {
         &self,
         open: impl Fn(Identity) -> Result<M, BoxError> + Send + Sync + 'static,
     ) -> Recovery {
-        let open: Open = Arc::new(move |identity| Ok(Box::new(open(identity)?)));
+        self.recover_with(move |identity| open(identity).map(GroupMachine::plain)).await
+    }
+
+    /// As [`recover`](Self::recover), also for [managed](GroupMachine::managed) machines.
+    pub async fn recover_with(
+        &self,
+        open: impl Fn(Identity) -> Result<GroupMachine, BoxError> + Send + Sync + 'static,
+    ) -> Recovery {
+        let open: Open = Arc::new(open);
         let shards = self.parts().unknown.shard_port();
         self.recover_where(|group| shards.as_ref().is_none_or(|it| !it.has(group)), open).await
     }

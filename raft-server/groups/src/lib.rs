@@ -53,6 +53,7 @@
 mod builder;
 mod connections;
 mod error;
+mod group_machine;
 mod history_options;
 mod host;
 mod life;
@@ -80,6 +81,7 @@ pub mod watch;
 pub use builder::GroupHostBuilder;
 pub use connections::UnknownGroup;
 pub use error::{GroupError, HostStartError};
+pub use group_machine::GroupMachine;
 pub use host::{GroupHost, Recovery};
 pub use limits::HostLimits;
 pub use observation::{

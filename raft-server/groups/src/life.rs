@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt;
-use raft_core::ports::{SnapshotError, SnapshotStore, StateMachine, Transport};
+use raft_core::ports::{SnapshotError, SnapshotStore, Transport};
 use raft_core::{Config, GroupId, Identity, Recovered};
 use raft_server_node::hosted::{Hosting, LogOpening, is_witness_by_log, mark_witness_store};
 use raft_server_node::{
@@ -16,6 +16,7 @@ use tokio::task::coop::unconstrained;
 
 use crate::connections::{Link, Note};
 use crate::error::{GroupError, describe};
+use crate::group_machine::GroupMachine;
 use crate::log::LogOfGroup;
 use crate::observation::HostEvent;
 use crate::parts::Parts;
@@ -26,15 +27,14 @@ use crate::start::Start;
 use crate::unpoisoned::lock;
 
 /// Opens the state machine of a group that is recovered.
-pub(crate) type Open =
-    Arc<dyn Fn(Identity) -> Result<Box<dyn StateMachine>, BoxError> + Send + Sync>;
+pub(crate) type Open = Arc<dyn Fn(Identity) -> Result<GroupMachine, BoxError> + Send + Sync>;
 
 /// Without a state machine the member is a witness.
 pub(crate) async fn create(
     parts: Arc<Parts>,
     identity: Identity,
     start: Start,
-    machine: Option<Box<dyn StateMachine>>,
+    machine: Option<GroupMachine>,
 ) -> Result<NodeHandle, GroupError> {
     let Identity { group, node, incarnation, .. } = identity;
     let founders = start.founders().map(|founders| founders.voters.clone());
@@ -44,7 +44,7 @@ pub(crate) async fn create(
         with_snapshots(&parts, identity, move |stores| stores.remove(group, incarnation)).await?;
         let snapshots = open_snapshots(&parts, identity).await?;
         let node = if let Some(machine) = machine {
-            Node::builder().state_machine(machine)
+            machine.into_node()
         } else {
             // Before the log has the group: after a crash it would be recovered as a full member.
             let store = Arc::clone(&snapshots);
@@ -83,8 +83,7 @@ pub(crate) async fn recover(
         } else {
             let opened =
                 parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
-            let machine = opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?;
-            Node::builder().state_machine(machine)
+            opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?.into_node()
         };
         start_node(&parts, identity, Some(recovered), snapshots, node).await
     };
@@ -220,6 +219,14 @@ fn notice_stop(parts: &Parts, group: GroupId) {
     let reason_of = |handle: &NodeHandle| unconstrained(handle.stopped()).now_or_never();
     if let Some(reason) = parts.registry.on_stopped(group, reason_of) {
         parts.watcher.events.send(HostEvent::GroupStopped(group, reason));
+    }
+}
+
+/// Shuts a member down if it runs, and reports that.
+pub(crate) async fn stop(parts: &Parts, group: GroupId, phase: &Phase) {
+    if let Some(handle) = phase.handle() {
+        handle.shutdown().await;
+        parts.watcher.events.send(HostEvent::GroupStopped(group, handle.stopped().await));
     }
 }
 

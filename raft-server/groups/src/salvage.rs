@@ -7,10 +7,11 @@ use raft_core::ports::StateMachine;
 use raft_server_node::{BoxError, CapturedState, NodeThread, SnapshotRequestError, Survivor};
 
 use crate::error::GroupError;
-use crate::life::{check_workers, is_witness, with_snapshots};
-use crate::observation::HostEvent;
+use crate::life::{check_workers, is_witness, stop, with_snapshots};
 use crate::parts::Parts;
 use crate::registry::Phase;
+
+pub(crate) const REASON: &str = "it was stopped to salvage its data";
 
 pub(crate) async fn salvage<M: StateMachine>(
     parts: Arc<Parts>,
@@ -20,10 +21,7 @@ pub(crate) async fn salvage<M: StateMachine>(
     scratch: M,
 ) -> Result<CapturedState, GroupError> {
     let Identity { group, incarnation, .. } = identity;
-    if let Some(handle) = phase.handle() {
-        handle.shutdown().await;
-        parts.watcher.events.send(HostEvent::GroupStopped(group, handle.stopped().await));
-    }
+    stop(&parts, group, &phase).await;
     let salvaged = async {
         check_workers(&parts, group).await?;
         let recovered = parts.log.recovered(group).await?.ok_or(GroupError::Unknown(group))?;
@@ -41,7 +39,6 @@ pub(crate) async fn salvage<M: StateMachine>(
         called.map_err(|panic| GroupError::Open(panic.into()))?
     };
     let salvaged = salvaged.await;
-    let reason = "it was stopped to salvage its data".to_owned();
-    parts.registry.end_change(identity, Phase::Stored(Some(reason)));
+    parts.registry.end_change(identity, Phase::Stored(Some(REASON.to_owned())));
     salvaged
 }

@@ -11,6 +11,7 @@ mod histories;
 mod leases;
 mod life;
 mod machine;
+mod managed;
 mod may_stop;
 mod memberships;
 mod operating;

@@ -90,6 +90,14 @@ pub enum Finding {
     },
     /// The member of this group has a problem that is none of the above.
     GroupProblem(GroupId, Problem),
+    /// The keys of a shard were [restored](crate::shards::Shards::restore) in another shard. Its member on this host has
+    /// stopped for good, and keeps its data.
+    ReplacedShard {
+        /// The group of the member.
+        shard: GroupId,
+        /// The shard that had its first key when this host learned of that.
+        by: GroupId,
+    },
 }
 
 impl Finding {
@@ -159,6 +167,7 @@ impl fmt::Display for Finding {
                 "{count} groups expect a member whose data this host has lost: replace each, such as that of group {group} with incarnation {incarnation}"
             ),
             Self::UnrelatedShard { shard, host, own } => write_unrelated(f, *shard, *host, *own),
+            Self::ReplacedShard { shard, by } => write_replaced(f, *shard, *by),
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",
@@ -174,6 +183,13 @@ impl fmt::Display for HostExplanation {
         write!(f, "host {}: {}", self.node, self.status)?;
         self.findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
     }
+}
+
+fn write_replaced(f: &mut fmt::Formatter<'_>, shard: GroupId, by: GroupId) -> fmt::Result {
+    write!(
+        f,
+        "shard {shard} was replaced by shard {by}, and may have writes which that lacks: save its data, and destroy it"
+    )
 }
 
 fn write_unrelated(

@@ -59,7 +59,8 @@ pub(super) fn send_notes(local: &Local, group: GroupId, leads: bool) {
     let fact = local.fact(group).filter(|_| leads);
     let mut table = local.table();
     let Some(member) = table.members.get_mut(&group) else { return };
-    if leads && member.sent_at.is_some_and(|at| at.elapsed() < pause) {
+    if member.record.is_replaced() || leads && member.sent_at.is_some_and(|at| at.elapsed() < pause)
+    {
         return;
     }
     member.sent_at = Some(Instant::now());

@@ -39,6 +39,17 @@ pub trait ShardEngine: Send + Sync + 'static {
     /// # Errors
     /// The call is repeated later.
     fn remove(&self, group: GroupId, keys: Option<&KeyRange>) -> Result<(), StorageFailure>;
+
+    /// Another engine of this kind that is empty, and deletes its data when it is dropped. It need not be durable. A
+    /// [salvage](super::Shards::salvage) applies logs to it, and a [restore](super::Shards::restore) cuts and joins shards in it.
+    ///
+    /// # Errors
+    /// These two calls fail. That is the default.
+    fn scratch(&self) -> Result<Box<dyn ShardEngine>, StorageFailure> {
+        Err(StorageFailure::of(
+            "this engine cannot recover shards: implement `ShardEngine::scratch`",
+        ))
+    }
 }
 
 /// What an engine stores for a shard beside its data.
@@ -54,7 +65,8 @@ pub struct StoredShard {
 /// requests whose declared keys the shard owns, and must touch no key outside of the shard.
 pub trait ShardMachine: Send + 'static {
     /// Executes a command. Its effects reach the disk only with the next [`commit`](Self::commit) or
-    /// [`store`](Self::store). `shard` has the keys and the members at this entry.
+    /// [`store`](Self::store). `shard` has the keys and the members at this entry, and the
+    /// [fencing token](Shard::fencing_token) of the command.
     ///
     /// # Errors
     /// As [`StateMachine::apply`](raft_core::ports::StateMachine::apply).
@@ -89,6 +101,27 @@ pub trait ShardMachine: Send + 'static {
     /// The version of the captured data. A member refuses snapshots of a higher version.
     fn state_version(&self) -> u32 {
         1
+    }
+
+    /// For a [managed](super::ManagedEngine) shard: migrates its data to the next version. The effects reach the disk only with
+    /// the next [`store`](Self::store).
+    ///
+    /// # Errors
+    /// The shard stops on this host. That is the default.
+    fn upgrade(&mut self) -> Result<(), StorageFailure> {
+        Err(StorageFailure::of(
+            "this engine cannot upgrade a shard: implement `ShardMachine::upgrade`",
+        ))
+    }
+
+    /// For a managed shard whose [`commit`](Self::commit) writes to a disk: the next `commit` also writes this output of a
+    /// command in a session, and the next [`store`](Self::store) removes it. By default nothing is written. A client that
+    /// repeats the command after a restart of this host then gets its output only from another member.
+    fn keep_output(&mut self, _index: LogIndex, _output: &[u8]) {}
+
+    /// The output that was [kept](Self::keep_output) for this entry.
+    fn kept_output(&mut self, _index: LogIndex) -> Option<Bytes> {
+        None
     }
 
     /// As [`StateMachine::staged_bytes`](raft_core::ports::StateMachine::staged_bytes).
@@ -134,4 +167,15 @@ pub enum Transition<'a> {
         /// If the snapshot skips a merge: the shard that loses its data, and what to store for it.
         source: Option<(GroupId, StoredShard)>,
     },
+}
+
+/// Replaces the data of `to` in these keys by that of `from`.
+pub(super) fn copy(
+    from: &mut dyn ShardMachine,
+    keys: &KeyRange,
+    to: &mut dyn ShardMachine,
+    own: StoredShard,
+) -> Result<(), StorageFailure> {
+    let (version, data) = (from.state_version(), &mut *from.capture(keys)?);
+    to.store(own, Transition::Restore { cleared: keys, data, version, source: None })
 }

@@ -2,8 +2,9 @@
 
 use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, NodeId};
-use raft_server_node::{ProposeError, ReadError};
+use raft_server_node::{BackupError, CommandError, ProposeError, ReadError};
 
+use super::keys::KeyRange;
 use super::shard::Activity;
 use crate::error::GroupError;
 
@@ -51,15 +52,47 @@ pub enum ShardError {
     /// The engine has failed, or does not fit the log.
     #[error(transparent)]
     Storage(#[from] StorageFailure),
+    /// The request had no effect, because the shard is dropped.
+    #[error("shard {0} is dropped: reopen it to use its keys again")]
+    Dropped(GroupId),
+    /// The shards of a merge run different versions of the state machine, or only one has sessions or is dropped.
+    #[error(
+        "shard {0} and the next shard have different versions, or only one is dropped: upgrade or drop the other one first"
+    )]
+    Unlike(GroupId),
+    /// No leader has confirmed a shard with the first of these keys in time.
+    #[error(
+        "no leader confirms the keys {0:?}: check that a shard has them, and that it has a quorum and is not frozen"
+    )]
+    NoOwner(KeyRange),
+    /// A shard that has not lost its quorum owns some of the keys that are to be recovered.
+    #[error("shard {0} owns {1:?}, and has not lost its quorum: leave these keys out")]
+    Owned(GroupId, KeyRange),
+    /// Another host has not answered, or has failed at its part.
+    #[error("host {0}: {1}")]
+    Host(NodeId, String),
+    /// A request in a session, or an upgrade, has no result. The errors of the node are [`Propose`](Self::Propose).
+    #[error(transparent)]
+    Command(CommandError),
+    /// A backup cannot be taken, written or read.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+}
+
+impl From<CommandError> for ShardError {
+    fn from(error: CommandError) -> Self {
+        if let CommandError::Node(error) = error { error.into() } else { Self::Command(error) }
+    }
 }
 
 impl ShardError {
-    /// For an error of [`Shards::propose`](super::Shards::propose): whether the command may take effect nevertheless.
+    /// For an error of [`propose`](super::Shards::propose) or [`execute`](super::Shards::execute): whether the command may take effect nevertheless.
     #[must_use]
     pub const fn may_take_effect(&self) -> bool {
         matches!(
             self,
             Self::Propose(ProposeError::Unknown { .. } | ProposeError::ApplyFailed { .. })
+                | Self::Command(CommandError::SessionEnded | CommandError::OutputNotKept)
         )
     }
 }

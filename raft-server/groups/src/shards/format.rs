@@ -1,31 +1,41 @@
 //! The entries, records, snapshots and notes of shards. The formats are in docs/internals/shards.md.
 
 use std::io::Read;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{GroupId, Incarnation, LogIndex, Membership};
-use raft_server_node::hosted::child_history;
+use raft_server_node::hosted::{child_history, has_agreement, read_after_prefix};
 use raft_server_node::{HistoryId, SourceReader};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::engine::StoredShard;
+use super::extension::{AGREEMENT, Extension};
 use super::keys::KeyRange;
 use super::lineage::{Lineage, MergedShard};
+use super::questions::{Answer, Question};
+use super::sessions::Sessions;
 use super::shard::{Change, Shard};
 use super::steps::{Operation, Step};
 
 /// Precedes every encoded value, together with the version.
 pub(super) const MAGIC: &[u8] = b"\xd5sh";
 const VERSION: u8 = 1;
+/// In place of that, for the record and the snapshot of a managed shard. Release 0.1.3 must not read them: it would skip every
+/// command in an envelope.
+const MANAGED_VERSION: u8 = 2;
 /// More than any header or membership takes.
 const PART_BYTES_MAX: u32 = 1 << 20;
+/// More than the sessions take, with their outputs and their keys.
+const SESSIONS_BYTES_MAX: u32 = 1 << 28;
 
 /// The first byte of an output or an answer.
 pub(super) const DONE: u8 = 0;
 pub(super) const REFUSED: u8 = 1;
 pub(super) const FROZEN: u8 = 2;
+pub(super) const DROPPED: u8 = 3;
 
 /// The beginning of a command or a query.
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,6 +57,18 @@ pub(super) struct Record {
     /// In the appendix.
     #[serde(skip)]
     pub(super) lineage: Lineage,
+    /// In a second appendix.
+    #[serde(skip)]
+    pub(super) extension: Extension,
+}
+
+/// The parts of a snapshot between its header and the embedder's data.
+pub(super) struct Contents {
+    pub(super) membership: Membership,
+    pub(super) lineage: Lineage,
+    pub(super) extension: Extension,
+    /// Without a version if the shard has no sessions.
+    pub(super) sessions: Sessions,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -90,6 +112,11 @@ pub(super) enum ShardNote {
     AskIfMerged(u64, Vec<u8>),
     /// The sender's member of this shard has the proof.
     Merged(GroupId, MergedShard),
+    /// The other response to `AskIfMerged`: the sender's member of this shard names that history as replaced.
+    Replaced(GroupId, MergedShard),
+    /// The answer has the same id.
+    Question(u64, Question),
+    Answer(u64, Answer),
 }
 
 /// A snapshot: the parts of the library, and then the embedder's data.
@@ -106,12 +133,46 @@ impl Record {
         incarnation: Incarnation,
     ) -> Self {
         let (created_at, lineage) = (shard.version, Lineage::default());
-        Self { incarnation, stage, created_at, shard, membership, lineage }
+        let extension = Extension::default();
+        Self { incarnation, stage, created_at, shard, membership, lineage, extension }
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, StorageFailure> {
-        let (record, lineage) = decode_with_appendix(bytes)?;
-        Ok(Self { lineage, ..record })
+        Ok(Self::take(bytes)?.0)
+    }
+
+    /// The sessions that are stored with a record, and the entry after which the shard had them.
+    pub(super) fn sessions_in(
+        bytes: &[u8],
+    ) -> Result<Option<(LogIndex, Sessions)>, StorageFailure> {
+        Ok(take_appendix(Self::take(bytes)?.1)?.0)
+    }
+
+    fn take(bytes: &[u8]) -> Result<(Self, &[u8]), StorageFailure> {
+        let (record, rest) = decode(bytes)?;
+        let (lineage, rest) = take_appendix(rest)?;
+        let (extension, rest) = take_appendix(rest)?;
+        Ok((Self { lineage, extension, ..record }, rest))
+    }
+
+    /// Whether its log may have envelopes from here on.
+    pub(super) fn is_managed(&self) -> bool {
+        self.extension.machine_version.is_some() || has_agreement(&self.membership, AGREEMENT)
+    }
+
+    /// Whether release 0.1.3 has stored these bytes of this record, although the shard is managed.
+    pub(super) fn has_skipped_commands(&self, stored: &[u8]) -> bool {
+        stored.get(MAGIC.len()) == Some(&VERSION) && self.is_managed()
+    }
+
+    fn versioned(&self, mut value: Vec<u8>) -> Vec<u8> {
+        value[MAGIC.len()] = if self.is_managed() { MANAGED_VERSION } else { VERSION };
+        value
+    }
+
+    /// Whether another shard has replaced this one.
+    pub(super) const fn is_replaced(&self) -> bool {
+        self.extension.replaced_by.is_some()
     }
 
     /// The keys whose data it has.
@@ -120,7 +181,21 @@ impl Record {
     }
 
     pub(super) fn stored(&self, applied: LogIndex) -> StoredShard {
-        StoredShard { applied, record: encode_with_appendix(self, &self.lineage) }
+        let record = self.versioned(encode_extended(self, &self.lineage, &self.extension));
+        StoredShard { applied, record }
+    }
+
+    /// The same with the sessions after an entry, if the shard has any.
+    pub(super) fn stored_with(
+        &self,
+        applied: LogIndex,
+        sessions: Option<(LogIndex, &Sessions)>,
+    ) -> StoredShard {
+        let mut stored = self.stored(applied);
+        if self.extension.machine_version.is_some() {
+            stored.record.extend(encode(&sessions));
+        }
+        stored
     }
 
     /// The history of the child or the source that it waits for. Release 0.1.3 has not stored that of a source.
@@ -160,10 +235,37 @@ impl ShardNote {
 }
 
 impl Captured {
-    pub(super) fn new(header: &Header, record: &Record, data: Box<dyn SnapshotSource>) -> Self {
+    pub(super) fn new(
+        header: &Header,
+        record: &Record,
+        sessions: Option<&Sessions>,
+        data: Box<dyn SnapshotSource>,
+    ) -> Self {
+        let mut extension = Extension { replaced_by: None, ..record.extension.clone() };
+        if extension.awaits_epoch {
+            // Founders compare their first states, and may have heard of different lost shards.
+            extension.replaced = Arc::default();
+        }
+        let members = encode_extended(&record.membership, &record.lineage, &extension);
+        let sessions = sessions.filter(|_| extension.machine_version.is_some()).map(encode);
+        Self::of_parts(
+            [record.versioned(encode(header)), members].into_iter().chain(sessions),
+            data,
+        )
+    }
+
+    /// The header of a snapshot, and that snapshot from its beginning.
+    pub(super) fn peek(
+        mut data: Box<dyn SnapshotSource>,
+    ) -> Result<(Header, Self), StorageFailure> {
+        let part = read_part(&mut *data, PART_BYTES_MAX)?;
+        Ok((decode(&part)?.0, Self::of_parts([part], data)))
+    }
+
+    fn of_parts(all: impl IntoIterator<Item = Vec<u8>>, data: Box<dyn SnapshotSource>) -> Self {
         let mut parts = Vec::new();
-        for part in [encode(header), encode_with_appendix(&record.membership, &record.lineage)] {
-            let length = u32::try_from(part.len()).expect("keys and memberships are bounded");
+        for part in all {
+            let length = u32::try_from(part.len()).expect("all parts are bounded");
             parts.extend(length.to_le_bytes().into_iter().chain(part));
         }
         Self { parts: parts.into(), data }
@@ -172,7 +274,7 @@ impl Captured {
 
 impl SnapshotSource for Captured {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
-        if self.parts.is_empty() { self.data.read(buffer) } else { self.parts.read(buffer) }
+        read_after_prefix(&mut self.parts, &mut *self.data, buffer)
     }
 
     fn size_estimate(&self) -> Option<u64> {
@@ -192,7 +294,8 @@ pub(crate) fn is_urgent_step(command: &[u8]) -> bool {
 
 /// A value and the bytes after it.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), StorageFailure> {
-    let body = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[VERSION]));
+    let body = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first);
+    let body = body.filter(|it| [VERSION, MANAGED_VERSION].contains(it.0)).map(|it| it.1);
     body.and_then(|body| postcard::take_from_bytes(body).ok()).ok_or_else(|| {
         StorageFailure::of("the bytes are not in this release's format of shards: upgrade this host if others run a later release")
     })
@@ -200,14 +303,27 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), St
 
 /// Reads the header of a snapshot.
 pub(super) fn read_header(source: &mut dyn SnapshotSource) -> Result<Header, StorageFailure> {
-    Ok(decode(&read_part(source)?)?.0)
+    Ok(decode(&read_part(source, PART_BYTES_MAX)?)?.0)
 }
 
-/// Reads the part after the header.
-pub(super) fn read_members(
-    source: &mut dyn SnapshotSource,
-) -> Result<(Membership, Lineage), StorageFailure> {
-    decode_with_appendix(&read_part(source)?)
+/// Reads the parts after the header.
+pub(super) fn read_contents(source: &mut dyn SnapshotSource) -> Result<Contents, StorageFailure> {
+    let part = read_part(source, PART_BYTES_MAX)?;
+    let (membership, rest) = decode(&part)?;
+    let (lineage, rest) = take_appendix(rest)?;
+    let (extension, _) = take_appendix::<Extension>(rest)?;
+    let sessions = match extension.machine_version {
+        Some(_) => decode(&read_part(source, SESSIONS_BYTES_MAX)?)?.0,
+        None => Sessions::default(),
+    };
+    Ok(Contents { membership, lineage, extension, sessions })
+}
+
+fn encode_extended(value: &impl Serialize, lineage: &Lineage, extension: &Extension) -> Vec<u8> {
+    if *extension == Extension::default() {
+        return encode_with_appendix(value, lineage);
+    }
+    [encode(value), encode(lineage), encode(extension)].concat()
 }
 
 /// Release 0.1.3 ignores the bytes after a value. An appendix that states nothing is left out.
@@ -223,13 +339,19 @@ fn decode_with_appendix<T: DeserializeOwned, A: DeserializeOwned + Default>(
     bytes: &[u8],
 ) -> Result<(T, A), StorageFailure> {
     let (value, rest) = decode(bytes)?;
-    Ok((value, if rest.is_empty() { A::default() } else { decode(rest)?.0 }))
+    Ok((value, take_appendix(rest)?.0))
 }
 
-fn read_part(source: &mut dyn SnapshotSource) -> Result<Vec<u8>, StorageFailure> {
+fn take_appendix<A: DeserializeOwned + Default>(
+    bytes: &[u8],
+) -> Result<(A, &[u8]), StorageFailure> {
+    if bytes.is_empty() { Ok((A::default(), bytes)) } else { decode(bytes) }
+}
+
+fn read_part(source: &mut dyn SnapshotSource, bytes_max: u32) -> Result<Vec<u8>, StorageFailure> {
     let (mut reader, mut length, mut part) = (SourceReader(source), [0; 4], Vec::new());
     reader.read_exact(&mut length).map_err(StorageFailure::of)?;
-    let length = u32::from_le_bytes(length).min(PART_BYTES_MAX);
+    let length = u32::from_le_bytes(length).min(bytes_max);
     reader.take(length.into()).read_to_end(&mut part).map_err(StorageFailure::of)?;
     Ok(part)
 }
@@ -239,6 +361,21 @@ mod tests {
     use raft_core::{LogId, NodeId};
 
     use super::*;
+
+    /// Release 0.1.3 reads only version 1, and keeps the membership's agreement if it stores the record.
+    #[test]
+    fn record_of_a_managed_shard_has_a_version_of_its_own() {
+        let mut agreed = raft_core::Record::default();
+        agreed.set(&format!("supports.{AGREEMENT}"), "1@2").unwrap();
+        let members = Membership::of_voters([NodeId(1)]).with_record(&agreed);
+        let shard = Shard::new(GroupId(1), KeyRange::default(), LogId::FIRST_STATE, &members);
+        let record = Record::new(shard, members, Stage::Holding, Incarnation(1));
+        let stored = record.stored(LogIndex(2)).record;
+        assert_eq!((stored[MAGIC.len()], Record::decode(&stored).unwrap()), (2, record.clone()));
+        assert!(
+            record.has_skipped_commands(&encode(&record)) && !record.has_skipped_commands(&stored)
+        );
+    }
 
     /// `decode` is all that release 0.1.3 calls, for records and for notes.
     #[test]

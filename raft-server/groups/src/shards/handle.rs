@@ -2,19 +2,17 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
 use raft_core::{FollowerProposals, FollowerReads, GroupId, LogId, Membership};
-use raft_server_node::{Consistency, NodeHandle};
 
 use super::engine::ShardEngine;
 use super::error::ShardError;
-use super::format::{DONE, FROZEN, Record, Request, ShardNote, Stage, encode};
+use super::format::{Record, ShardNote, Stage};
 use super::keys::{BOUNDARY_BYTES_MAX, KeyRange};
 use super::local::Local;
 use super::machine::Machine;
+use super::managed::{ManagedEngine, Management, Upgrades};
 use super::shard::Shard;
 use super::table::Table;
 use super::{members, task};
@@ -40,6 +38,28 @@ impl Shards {
     /// # Errors
     /// When the shards are open already, followers do not forward requests, or the engine fails or belongs to another log.
     pub async fn open(host: &GroupHost, engine: impl ShardEngine) -> Result<Self, ShardError> {
+        Self::open_with(host, Box::new(engine), None).await
+    }
+
+    /// As [`open`](Self::open), for shards with [sessions](Self::open_session) and rolling upgrades, which can be
+    /// [dropped](Self::drop_shard). Hosts adopt it one by one. A shard has these features once all its members run with it,
+    /// and from then on they must.
+    ///
+    /// # Errors
+    /// Those of `open`.
+    pub async fn open_managed<E: ManagedEngine>(
+        host: &GroupHost,
+        engine: E,
+        upgrades: Upgrades,
+    ) -> Result<Self, ShardError> {
+        Self::open_with(host, Box::new(engine), Some(Management::of::<E>(upgrades))).await
+    }
+
+    async fn open_with(
+        host: &GroupHost,
+        engine: Box<dyn ShardEngine>,
+        management: Option<Management>,
+    ) -> Result<Self, ShardError> {
         let parts = host.parts();
         let followers = (parts.settings.follower_proposals, parts.settings.follower_reads);
         if followers != (FollowerProposals::Forward, FollowerReads::ReadIndex) {
@@ -51,9 +71,7 @@ impl Shards {
         let closing = parts.registry.delay_stop().ok_or(GroupError::HostStopped)?;
         let mut opened = None;
         let open = async {
-            let engine = Mutex::new(Some(Arc::new(engine) as Arc<dyn ShardEngine>));
-            let local =
-                Arc::new(Local { parts: Arc::clone(parts), engine, table: Mutex::default() });
+            let local = Local::new(parts, engine, management);
             local.call(None, members::load).await?;
             let port = Arc::downgrade(&local);
             opened = Some(local);
@@ -77,11 +95,9 @@ impl Shards {
     /// Starts the shards that do not run, as [`GroupHost::recover`] starts other groups.
     pub async fn recover(&self) -> Recovery {
         let stays = |group| {
-            self.local
-                .table()
-                .members
-                .get(&group)
-                .is_some_and(|it| !it.is_leaving && it.record.stage != Stage::Merged)
+            self.local.table().members.get(&group).is_some_and(|it| {
+                !it.is_leaving && it.record.stage != Stage::Merged && !it.record.is_replaced()
+            })
         };
         let mut recovery = self.host.recover_where(stays, Machine::opener(&self.local)).await;
         recovery.failed.retain(|&(group, _)| stays(group));
@@ -106,22 +122,7 @@ impl Shards {
         founders: Membership,
     ) -> Result<(), ShardError> {
         let (local, founders) = (Arc::clone(&self.local), founders.without_record());
-        founders.check().map_err(|error| ShardError::Invalid(error.to_string()))?;
-        if founders.has_witnesses() {
-            return Err(ShardError::Invalid(
-                "a shard cannot have a witness: use full members".to_owned(),
-            ));
-        }
-        if !founders.contains(local.node()) {
-            return Err(GroupError::NotAFounder(group).into());
-        }
-        if !keys.contains(&keys.start)
-            || keys.end.iter().chain([&keys.start]).any(|it| it.len() > BOUNDARY_BYTES_MAX)
-        {
-            return Err(ShardError::Invalid(format!(
-                "a shard needs a start before its end, each of at most {BOUNDARY_BYTES_MAX} bytes, not {keys:?}"
-            )));
-        }
+        self.check_founding(group, &keys, &founders)?;
         let closing = local.parts.registry.delay_stop().ok_or(GroupError::HostStopped)?;
         {
             let mut table = local.table();
@@ -155,72 +156,29 @@ impl Shards {
         }
     }
 
+    pub(super) fn check_founding(
+        &self,
+        group: GroupId,
+        keys: &KeyRange,
+        founders: &Membership,
+    ) -> Result<(), ShardError> {
+        founders.check().map_err(|error| ShardError::Invalid(error.to_string()))?;
+        if founders.has_witnesses() {
+            return Err(ShardError::Invalid(
+                "a shard cannot have a witness: use full members".to_owned(),
+            ));
+        }
+        if !founders.contains(self.local.node()) {
+            return Err(GroupError::NotAFounder(group).into());
+        }
+        check_keys(keys)
+    }
+
     pub(super) fn check_unused(&self, table: &Table, group: GroupId) -> Result<(), GroupError> {
         if self.host.is_destroyed(group) {
             return Err(GroupError::Destroyed(group));
         }
         self.local.is_vacant(table, group).then_some(()).ok_or(GroupError::Exists(group))
-    }
-}
-
-/// Routing and requests.
-impl Shards {
-    /// The shard that holds this key on this host. It may be outdated: then it refuses the request.
-    #[must_use]
-    pub fn find(&self, key: &[u8]) -> Option<Shard> {
-        self.local.table().holder(key).cloned()
-    }
-
-    /// The shards that hold data on this host, as its members have applied them, ascending by group.
-    #[must_use]
-    pub fn list(&self) -> Vec<Shard> {
-        let table = self.local.table();
-        table.members.keys().filter_map(|&group| table.shard(group).cloned()).collect()
-    }
-
-    /// Reads the description of a shard linearizably.
-    ///
-    /// # Errors
-    /// [`ShardError::NotHere`], and those of [`NodeHandle::read_within`].
-    pub async fn describe(&self, group: GroupId, time_max: Duration) -> Result<Shard, ShardError> {
-        self.node(group)?.read_within(Bytes::new(), Consistency::Linearizable, time_max).await?;
-        self.local.table().shard(group).cloned().ok_or(ShardError::NotHere(group))
-    }
-
-    /// Replicates a command that touches only these keys. It is executed if the shard owns them at its entry.
-    ///
-    /// # Errors
-    /// When the shard is not here, lacks a key or is frozen, and those of [`NodeHandle::propose_within`]. See
-    /// [`ShardError::may_take_effect`].
-    pub async fn propose(
-        &self,
-        group: GroupId,
-        keys: KeyRange,
-        command: &[u8],
-        time_max: Duration,
-    ) -> Result<Bytes, ShardError> {
-        output(group, &self.node(group)?.propose_within(request(keys, command), time_max).await?)
-    }
-
-    /// Runs a query that reads only these keys.
-    ///
-    /// # Errors
-    /// When the shard is not here, lacks a key or is frozen, and those of [`NodeHandle::read_within`].
-    pub async fn read(
-        &self,
-        group: GroupId,
-        keys: KeyRange,
-        query: &[u8],
-        consistency: Consistency,
-        time_max: Duration,
-    ) -> Result<Bytes, ShardError> {
-        let node = self.node(group)?;
-        output(group, &node.read_within(request(keys, query), consistency, time_max).await?.output)
-    }
-
-    pub(super) fn node(&self, group: GroupId) -> Result<NodeHandle, ShardError> {
-        let is_shard = self.local.table().shard(group).is_some();
-        self.host.group(group).filter(|_| is_shard).ok_or(ShardError::NotHere(group))
     }
 }
 
@@ -230,14 +188,13 @@ impl fmt::Debug for Shards {
     }
 }
 
-fn request(keys: KeyRange, payload: &[u8]) -> Bytes {
-    [&encode(&Request::Data(keys))[..], payload].concat().into()
-}
-
-fn output(group: GroupId, reply: &Bytes) -> Result<Bytes, ShardError> {
-    match reply.first() {
-        Some(&DONE) => Ok(reply.slice(1..)),
-        Some(&FROZEN) => Err(ShardError::Frozen(group)),
-        Some(_) | None => Err(ShardError::WrongShard(group)),
-    }
+/// Checks that a shard can have exactly these keys.
+pub(super) fn check_keys(keys: &KeyRange) -> Result<(), ShardError> {
+    let is_valid = keys.contains(&keys.start)
+        && keys.end.iter().chain([&keys.start]).all(|it| it.len() <= BOUNDARY_BYTES_MAX);
+    is_valid.then_some(()).ok_or_else(|| {
+            ShardError::Invalid(format!(
+                "a shard needs a start before its end, each of at most {BOUNDARY_BYTES_MAX} bytes, not {keys:?}"
+            ))
+        })
 }

@@ -42,6 +42,36 @@ impl KeyRange {
         self.contains(&other.start) && self.end.as_ref().is_none_or(ends_within)
     }
 
+    /// The keys that both have, if there are any.
+    pub(super) fn within(&self, other: &Self) -> Option<Self> {
+        let start = self.start.as_slice().max(&other.start).to_vec();
+        let both = Self { start, end: self.end.iter().chain(&other.end).min().cloned() };
+        both.contains(&both.start).then_some(both)
+    }
+
+    /// The first of its keys that these parts of the key space lack. They are ascending, and do not overlap.
+    pub(super) fn first_gap<'a>(
+        &'a self,
+        parts: impl Iterator<Item = &'a Self>,
+    ) -> Option<&'a [u8]> {
+        let mut next = self.start.as_slice();
+        for part in parts {
+            if part.contains(next) {
+                next = part.end.as_deref()?;
+            }
+        }
+        self.contains(next).then_some(next)
+    }
+
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.contains(&other.start) || other.contains(&self.start)
+    }
+
+    /// The keys of this range from `start` on.
+    pub(super) fn rest_from(&self, start: &[u8]) -> Self {
+        Self { start: start.to_vec(), end: self.end.clone() }
+    }
+
     pub(super) fn ends_at(&self, key: &[u8]) -> bool {
         self.end.as_deref() == Some(key)
     }

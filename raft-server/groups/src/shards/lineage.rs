@@ -25,7 +25,7 @@ pub(super) struct Lineage {
     pub(super) begun: Option<Begun>,
 }
 
-/// The proof that the merge of a source is committed.
+/// The proof that the merge of a source is committed. A restored shard names those that it replaces in the same form.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(super) struct MergedShard {
     /// That of the target after the merge.
@@ -47,16 +47,24 @@ impl Lineage {
         latest: Option<MergedShard>,
     ) -> Self {
         let known = lineages.into_iter().flat_map(|it| it.merged.iter().cloned());
-        let mut merged = Vec::from_iter(known.chain(latest).filter(|it| keys.contains(&it.start)));
-        merged.sort_unstable_by(|one, other| other.cmp(one));
-        merged.dedup();
-        let mut bytes = 0;
-        let fitting = merged.into_iter().take_while(|it| {
-            bytes += PROOF_BYTES + it.start.len();
-            bytes <= BYTES_MAX
-        });
-        Self { merged: fitting.collect(), ..Self::default() }
+        Self { merged: latest_within(keys, known.chain(latest)), ..Self::default() }
     }
+}
+
+/// The shards that began within these keys, the latest first, as far as they fit.
+pub(super) fn latest_within(
+    keys: &KeyRange,
+    shards: impl Iterator<Item = MergedShard>,
+) -> Arc<[MergedShard]> {
+    let mut shards = Vec::from_iter(shards.filter(|it| keys.contains(&it.start)));
+    shards.sort_unstable_by(|one, other| other.cmp(one));
+    shards.dedup();
+    let mut bytes = 0;
+    let fitting = shards.into_iter().take_while(|it| {
+        bytes += PROOF_BYTES + it.start.len();
+        bytes <= BYTES_MAX
+    });
+    fitting.collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! What the shards of one host share.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use raft_core::ports::StorageFailure;
@@ -8,6 +9,9 @@ use raft_server_node::NodeThread;
 
 use super::engine::ShardEngine;
 use super::format::{Fact, Record, ShardNote};
+use super::managed::Management;
+use super::offers::Offers;
+use super::questions::{Question, QuestionId, Questions};
 use super::shard::Shard;
 use super::table::Table;
 use crate::connections::Note;
@@ -19,10 +23,39 @@ pub(super) struct Local {
     pub(super) parts: Arc<Parts>,
     /// Taken when the host stops: a handle must not keep its files from the next start.
     pub(super) engine: Mutex<Option<Arc<dyn ShardEngine>>>,
+    /// `None` if the shards have no sessions.
+    pub(super) management: Option<Management>,
     pub(super) table: Mutex<Table>,
+    pub(super) questions: Mutex<Questions>,
+    pub(super) offers: Mutex<Offers>,
 }
 
 impl Local {
+    pub(super) fn new(
+        parts: &Arc<Parts>,
+        engine: Box<dyn ShardEngine>,
+        management: Option<Management>,
+    ) -> Arc<Self> {
+        let (parts, engine) = (Arc::clone(parts), Mutex::new(Some(engine.into())));
+        let (table, questions, offers) = Default::default();
+        Arc::new(Self { parts, engine, management, table, questions, offers })
+    }
+
+    /// This host and those that are listed, ascending.
+    pub(super) fn hosts(&self) -> BTreeSet<NodeId> {
+        self.parts.watcher.wires.listed_peers().into_iter().chain([self.node()]).collect()
+    }
+
+    /// The task of the shards answers it.
+    pub(super) fn on_question(&self, id: QuestionId, question: Question) {
+        lock(&self.questions).on_question(id, question);
+        self.table().has_due.notify_one();
+    }
+
+    pub(super) fn is_connected(&self, host: NodeId) -> bool {
+        host == self.node() || self.parts.watcher.with(|it| it.is_connected(host))
+    }
+
     pub(super) fn node(&self) -> NodeId {
         self.parts.identity.node
     }
@@ -43,7 +76,7 @@ impl Local {
         let is_of_follower = handle.is_none_or(|it| it.leadership().leader != Some(self.node()));
         let table = self.table();
         table.shard(group)?.history?;
-        let fact = table.members.get(&group)?.record.fact();
+        let fact = Some(&table.members.get(&group)?.record).filter(|it| !it.is_replaced())?.fact();
         Some(Fact { applied: applied.max(fact.applied), is_of_follower, ..fact })
     }
 
@@ -74,6 +107,15 @@ impl Local {
 
     pub(super) fn engine(&self) -> Result<Arc<dyn ShardEngine>, StorageFailure> {
         lock(&self.engine).clone().ok_or_else(|| StorageFailure::of("the host has stopped"))
+    }
+
+    /// Makes a call that may block for long, such as one that reads or writes a whole shard.
+    pub(super) async fn work<T: Send + 'static, E: From<StorageFailure> + Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
+        let called = self.parts.machine.call(NodeThread::Snapshot, None, work);
+        called.await.map_err(StorageFailure::of)?
     }
 
     /// Makes a call that may block.

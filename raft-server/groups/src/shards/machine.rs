@@ -2,6 +2,9 @@
 //!
 //! Each change of the record is durable before anything depends on it. So a restart never applies a split or a merge
 //! again, nor a write to a key that the shard has given away.
+//!
+//! The sessions are stored only with the record, and the engine commits data between two records. So a managed shard starts at
+//! the entry of its record, and the entries that the engine has already only rebuild the sessions.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,39 +13,53 @@ use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
 use raft_core::{GroupId, LogId, LogIndex, Membership};
-use raft_server_node::hosted::child_membership;
+use raft_server_node::hosted::{ManagedView, child_membership};
+use raft_server_node::typed::CommandId;
 
-use super::engine::{ShardMachine, Transition};
+use super::engine::{ShardMachine, StoredShard, Transition};
+use super::extension::AGREEMENT;
 use super::format::{
-    Captured, DONE, FROZEN, Header, MAGIC, REFUSED, Record, Request, Stage, decode, read_header,
-    read_members,
+    Captured, Contents, DONE, DROPPED, FROZEN, Header, MAGIC, REFUSED, Record, Request, Stage,
+    decode, read_contents, read_header,
 };
 use super::gate::Gate;
 use super::keys::KeyRange;
 use super::lineage::{Lineage, MergedShard};
 use super::local::Local;
 use super::moves::Begun;
+use super::sessions::Sessions;
 use super::shard::Shard;
 use super::steps::{Operation, Step, after_membership, after_step};
+use crate::group_machine::GroupMachine;
 use crate::life::Open;
 use crate::unpoisoned::lock;
 
+pub(super) struct Managed {
+    pub(super) view: Arc<ManagedView>,
+    pub(super) sessions: Sessions,
+    /// What the engine had applied at the start.
+    engine_index: LogIndex,
+}
+
 pub(super) struct Machine {
-    local: Arc<Local>,
-    inner: Box<dyn ShardMachine>,
+    pub(super) local: Arc<Local>,
+    pub(super) inner: Box<dyn ShardMachine>,
     fence: Arc<Mutex<bool>>,
-    record: Record,
+    pub(super) record: Record,
     applied: LogIndex,
     durable: LogIndex,
     /// A node continues after a failed capture, so the failure of its sync is reported again.
     failure: Option<StorageFailure>,
+    pub(super) managed: Option<Box<Managed>>,
+    /// Whether it is only read, or is the scratch copy of a member that is.
+    is_salvaged: bool,
 }
 
 impl Machine {
     /// Opens the machines of members that have started before.
     pub(super) fn opener(local: &Arc<Local>) -> Open {
         let local = Arc::clone(local);
-        Arc::new(move |it| Ok(Box::new(Self::open(&local, it.group, false)?)))
+        Arc::new(move |it| Ok(Self::open(&local, it.group, false)?.into_group()))
     }
 
     /// Opens a member of the table. With `is_new` it has no log yet, and its record is stored if the engine lacks it.
@@ -52,8 +69,14 @@ impl Machine {
         is_new: bool,
     ) -> Result<Self, StorageFailure> {
         let (record, fence) = member(local, group)?;
-        let stored = stored_index(local, &record)?;
-        let (applied, mut inner) = (stored.unwrap_or_default(), local.engine()?.open(group)?);
+        let stored = stored_shard(local, &record)?;
+        if stored.as_ref().is_some_and(|it| record.has_skipped_commands(&it.record)) {
+            return Err(StorageFailure::of(format!(
+                "release 0.1.3 has run the managed shard {group}, and may have skipped commands: destroy this member, and replace it"
+            )));
+        }
+        let applied = stored.as_ref().map(|it| it.applied).unwrap_or_default();
+        let mut inner = local.engine()?.open(group)?;
         if is_new && applied > record.created_at || !is_new && stored.is_none() {
             return Err(StorageFailure::of(format!(
                 "the log or the engine has lost shard {group}: start this host with an empty disk, and replace its members"
@@ -62,28 +85,66 @@ impl Machine {
         if stored.is_none() {
             inner.store(record.stored(applied), Transition::None)?;
         }
-        let durable = applied.min(record.shard.version);
-        Ok(Self { local: Arc::clone(local), inner, fence, record, applied, durable, failure: None })
+        let sessions = stored.map(|it| Record::sessions_in(&it.record)).transpose()?.flatten();
+        let (engine_index, (applied, sessions)) =
+            (applied, sessions.unwrap_or_else(|| (applied, Sessions::default())));
+        let managed = (local.management.as_ref())
+            .map(|it| Box::new(Managed { view: Arc::new(it.view()), sessions, engine_index }));
+        let (local, durable) = (Arc::clone(local), applied.min(record.shard.version));
+        let machine = Self {
+            local,
+            inner,
+            fence,
+            record,
+            applied,
+            durable,
+            failure: None,
+            managed,
+            is_salvaged: false,
+        };
+        machine.publish().map(|()| machine)
+    }
+
+    /// For a salvage, which must work on a full disk, and applies entries that were never committed.
+    pub(super) fn into_salvaged(self) -> Self {
+        Self { is_salvaged: true, ..self }
+    }
+
+    pub(super) fn into_group(self) -> GroupMachine {
+        let view = self.managed.as_ref().map(|it| Arc::clone(&it.view));
+        GroupMachine(Box::new(|node| match view {
+            Some(view) => node.managed_through(view).supports(AGREEMENT, 1).state_machine(self),
+            None => node.state_machine(self),
+        }))
+    }
+
+    fn stored(&self, record: &Record, index: LogIndex) -> StoredShard {
+        record.stored_with(index, self.sessions().map(|it| (index, it)))
     }
 
     fn gate(&self) -> Gate {
         Gate { local: Arc::clone(&self.local), group: self.record.shard.group }
     }
 
-    fn refusal(&self, keys: &KeyRange) -> Option<Bytes> {
+    pub(super) fn refusal(&self, keys: &KeyRange) -> Option<Bytes> {
         let is_owner = self.record.held().is_some_and(|held| held.covers(keys));
         let is_frozen = self.record.shard.frozen().is_some();
-        (!is_owner || is_frozen).then(|| reply(if is_owner { FROZEN } else { REFUSED }, &[]))
+        let is_dropped = self.record.extension.is_dropped;
+        let verdict = [(!is_owner, REFUSED), (is_frozen, FROZEN), (is_dropped, DROPPED)];
+        verdict.into_iter().find(|it| it.0).map(|it| reply(it.1, &[]))
     }
 
     /// Calls the embedder's machine, unless a target has taken its data.
-    fn call<T>(&mut self, call: impl FnOnce(&mut dyn ShardMachine, &Shard) -> T) -> Option<T> {
+    pub(super) fn call<T>(
+        &mut self,
+        call: impl FnOnce(&mut dyn ShardMachine, &Shard) -> T,
+    ) -> Option<T> {
         let is_fenced = lock(&self.fence);
         (!*is_fenced).then(|| call(&mut *self.inner, &self.record.shard))
     }
 
     /// Makes a record durable, and then publishes it together with the record of the other shard in the transition.
-    fn store(
+    pub(super) fn store(
         &mut self,
         index: LogIndex,
         record: Record,
@@ -91,13 +152,16 @@ impl Machine {
         other: Option<Record>,
     ) -> Result<(), StorageFailure> {
         self.durable_applied()?;
+        // Without sessions this member would skip the envelopes that follow.
+        if record.is_managed() {
+            self.sessions_mut()?;
+        }
         let is_fenced = lock(&self.fence);
         if *is_fenced {
             return Err(merged());
         }
-        self.inner
-            .store(record.stored(index), transition)
-            .inspect_err(|it| self.failure = Some(it.clone()))?;
+        let stored = self.stored(&record, index);
+        self.inner.store(stored, transition).inspect_err(|it| self.failure = Some(it.clone()))?;
         (self.applied, self.durable) = (index, index);
         let mut table = self.local.table();
         table.end_installs(record.shard.group, index);
@@ -105,7 +169,42 @@ impl Machine {
             other.into_iter().chain([record.clone()]).for_each(|it| table.put(it));
             self.record = record;
         }
-        Ok(())
+        drop(table);
+        self.publish()
+    }
+
+    /// Applies an entry without an envelope.
+    pub(super) fn apply_request(&mut self, id: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
+        if !entry.starts_with(MAGIC) {
+            return Ok(reply(REFUSED, &[]));
+        }
+        match decode(entry).map_err(|it| ApplyError::Unsupported { reason: it.reason })? {
+            (Request::Step(step), _) => Ok(reply(self.step(id, &step)?, &[])),
+            (Request::Data(keys), command) => match self.refusal(&keys) {
+                Some(refusal) => Ok(refusal),
+                None => Ok(self.execute(id, &entry.slice_ref(command), None)?.unwrap_or_default()),
+            },
+        }
+    }
+
+    /// Returns the reply, unless the engine has executed the command before the start and has not kept that.
+    pub(super) fn execute(
+        &mut self,
+        at: LogId,
+        command: &Bytes,
+        id: Option<CommandId<'_>>,
+    ) -> Result<Option<Bytes>, ApplyError> {
+        let is_replayed = at.index <= self.replays_to();
+        let executed = self.call(|it, shard| {
+            if is_replayed {
+                return Ok(id.and_then(|_| it.kept_output(at.index)));
+            }
+            let output = it.execute(at, command, shard);
+            output
+                .inspect(|output| id.iter().for_each(|_| it.keep_output(at.index, output)))
+                .map(Some)
+        });
+        Ok(executed.ok_or_else(merged)??.map(|output| reply(DONE, &output)))
     }
 
     fn step(&mut self, id: LogId, step: &Step) -> Result<u8, StorageFailure> {
@@ -113,6 +212,9 @@ impl Machine {
         let mut next = Record { shard, ..self.record.clone() };
         if let Step::Begin(_, Operation::Split { at, child }) = step {
             return self.split(id, next, at, *child);
+        }
+        if let Step::Drop(_) | Step::Reopen(_) = step {
+            return self.set_dropped(id, next, matches!(step, Step::Drop(_)));
         }
         if let Step::Begin(_, operation) = step {
             next.lineage.begun = Begun::of(&next.shard);
@@ -122,11 +224,16 @@ impl Machine {
         }
         if next.shard.keys == self.record.shard.keys {
             self.store(id.index, next, Transition::None, None)?;
+        } else if self.is_salvaged && self.local.table().source_of(next.shard.group).is_none() {
+            // The source has thawed, so this entry was never committed, or its data is lost here.
+            return Ok(REFUSED);
         } else {
             let merged = self.take_source()?;
             let (epoch, start) = (next.shard.epoch, merged.shard.keys.start.clone());
             let proof = merged.shard.history.map(|history| MergedShard { epoch, history, start });
             next.lineage = Lineage::of(&next.shard.keys, [&next.lineage, &merged.lineage], proof);
+            next.extension = next.extension.with(&next.shard.keys, [&merged.extension]);
+            self.take_sessions(&merged)?;
             let source = (merged.shard.group, merged.stored(LogIndex::ZERO));
             self.store(id.index, next, Transition::Merge { source }, Some(merged))?;
         }
@@ -161,8 +268,10 @@ impl Machine {
         let mut child = Record::new(shard, membership, Stage::Holding, incarnation);
         for side in [&mut parent, &mut child] {
             side.lineage = Lineage::of(&side.shard.keys, [&self.record.lineage], None);
+            side.extension = self.record.extension.with(&side.shard.keys, []);
         }
-        let transition = Transition::Split { child: (group, child.stored(id.index)), keys: &keys };
+        let transition =
+            Transition::Split { child: (group, self.stored(&child, id.index)), keys: &keys };
         self.store(id.index, parent, transition, Some(child)).map(|()| DONE)
     }
 
@@ -194,20 +303,11 @@ impl StateMachine for Machine {
     }
 
     fn apply(&mut self, id: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
-        if !entry.starts_with(MAGIC) {
-            return Ok(reply(REFUSED, &[]));
-        }
-        match decode(entry).map_err(|it| ApplyError::Unsupported { reason: it.reason })? {
-            (Request::Step(step), _) => Ok(reply(self.step(id, &step)?, &[])),
-            (Request::Data(keys), command) => {
-                if let Some(refusal) = self.refusal(&keys) {
-                    return Ok(refusal);
-                }
-                let output =
-                    self.call(|it, shard| it.execute(id, &entry.slice_ref(command), shard));
-                Ok(reply(DONE, &output.ok_or_else(merged)??))
-            }
-        }
+        self.apply_entry(id, entry)
+    }
+
+    fn replays_to(&self) -> LogIndex {
+        self.managed.as_ref().map(|it| it.engine_index).unwrap_or_default()
     }
 
     fn apply_membership(
@@ -216,13 +316,21 @@ impl StateMachine for Machine {
         membership: &Membership,
     ) -> Result<(), StorageFailure> {
         let shard = after_membership(&self.record.shard, membership, id);
-        let next = Record { shard, membership: membership.clone(), ..self.record.clone() };
+        let mut next = Record { shard, membership: membership.clone(), ..self.record.clone() };
+        if next.extension.awaits_epoch {
+            // No backup knows the last epoch of its keys. The terms of a restored shard begin at the clock.
+            (next.shard.epoch, next.extension.awaits_epoch) =
+                (next.shard.epoch.max(id.term.get()), false);
+        }
         self.store(id.index, next, Transition::None, None)
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
         self.durable_applied()?;
         self.applied = applied.index;
+        if applied.index <= self.replays_to() {
+            return Ok(());
+        }
         self.call(|it, _| it.commit(applied.index)).unwrap_or(Ok(()))
     }
 
@@ -242,23 +350,31 @@ impl StateMachine for Machine {
     }
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        if self.applied < self.replays_to() {
+            return Ok(None);
+        }
         self.call(|it, shard| it.state_digest(&shard.keys)).unwrap_or(Ok(None))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
         self.record.held().ok_or_else(|| StorageFailure::of("this member has no data yet"))?;
+        if self.applied < self.replays_to() {
+            return Err(StorageFailure::of("the shard is still replaying its log: try again"));
+        }
         // A node that captures only to compact its log then stores no snapshot.
-        if self.durable < self.applied {
+        if self.durable < self.applied && !self.is_salvaged {
             self.store(self.applied, self.record.clone(), Transition::None, None)?;
         }
         let captured = self.call(|it, shard| (it.state_version(), it.capture(&shard.keys)));
         let (state_version, data) = captured.ok_or_else(merged)?;
         let header = Header { state_version, shard: self.record.shard.clone() };
-        Ok(Box::new(Captured::new(&header, &self.record, data?)))
+        Ok(Box::new(Captured::new(&header, &self.record, self.sessions(), data?)))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
-        let (gate, version_max) = (self.gate(), self.inner.state_version());
+        let of_engine = self.local.management.map(|it| it.version_max);
+        let (gate, version_max) =
+            (self.gate(), of_engine.unwrap_or_else(|| self.inner.state_version()));
         Some(Arc::new(move |last, beginning| gate.on_offer(last, beginning, version_max)))
     }
 
@@ -268,7 +384,7 @@ impl StateMachine for Machine {
         data: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
         let Header { state_version: version, shard } = read_header(data)?;
-        let (membership, of_sender) = read_members(data)?;
+        let Contents { membership, lineage: of_sender, extension, sessions } = read_contents(data)?;
         let replaced = {
             // Entries that were applied after the snapshot was admitted may have changed the table.
             let mut table = self.local.table();
@@ -286,7 +402,13 @@ impl StateMachine for Machine {
         let mut lineage =
             Lineage::of(&shard.keys, known.chain(merged.iter().map(|it| &it.lineage)), None);
         (lineage.source, lineage.begun) = (of_sender.source, of_sender.begun);
-        let next = Record { shard, membership, lineage, stage: Stage::Holding, ..self.record };
+        let known = merged.iter().map(|it| &it.extension).chain([&self.record.extension]);
+        let extension = extension.with(&shard.keys, known);
+        let stage = Stage::Holding;
+        let next = Record { shard, membership, lineage, extension, stage, ..self.record };
+        if let Some(managed) = &mut self.managed {
+            (managed.sessions, managed.engine_index) = (sessions, LogIndex::ZERO);
+        }
         self.store(
             applied.index,
             next,
@@ -296,11 +418,11 @@ impl StateMachine for Machine {
     }
 }
 
-/// The applied index in the engine. Fails if that has another record: a write that has failed may have taken effect.
-pub(super) fn stored_index(
+/// What the engine has stored. Fails if that is another record: a write that has failed may have taken effect.
+pub(super) fn stored_shard(
     local: &Local,
     record: &Record,
-) -> Result<Option<LogIndex>, StorageFailure> {
+) -> Result<Option<StoredShard>, StorageFailure> {
     let group = record.shard.group;
     let Some(stored) = local.engine()?.stored(group)? else { return Ok(None) };
     if Record::decode(&stored.record)? != *record {
@@ -308,7 +430,7 @@ pub(super) fn stored_index(
             "a failed write has changed the record of shard {group}: restart this host"
         )));
     }
-    Ok(Some(stored.applied))
+    Ok(Some(stored))
 }
 
 fn member(local: &Local, group: GroupId) -> Result<(Record, Arc<Mutex<bool>>), StorageFailure> {
@@ -321,6 +443,6 @@ fn reply(verdict: u8, output: &[u8]) -> Bytes {
     [&[verdict], output].concat().into()
 }
 
-fn merged() -> StorageFailure {
+pub(super) fn merged() -> StorageFailure {
     StorageFailure::of("the shard was merged into another shard, and is about to be removed")
 }

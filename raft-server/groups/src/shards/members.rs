@@ -11,16 +11,17 @@ use raft_core::{GroupId, Identity, LogId, LogIndex, Membership};
 use raft_server_node::hosted::child_start;
 use raft_server_node::{HistoryId, NewCluster, NodeHandle};
 
+use super::engine::Transition;
 use super::error::ShardError;
 use super::format::{Fact, Header, Record, Stage, read_header};
 use super::local::Local;
-use super::machine::{Machine, stored_index};
+use super::machine::{Machine, stored_shard};
 use super::memory::is_damage;
 use super::proof::Proof;
 use super::shard::{Change, Shard};
 use crate::error::GroupError;
 use crate::life;
-use crate::observation::HostEvent;
+use crate::observation::{Finding, HostEvent};
 use crate::registry::{Absence, CHECKPOINTS, Phase};
 use crate::start::Start;
 use crate::unpoisoned::lock;
@@ -89,15 +90,20 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         return Ok(());
     };
     let _alone = life.lock().await;
-    let (record, is_leaving, known, heard) = {
+    let (record, is_leaving, known, heard, successor) = {
         let table = local.table();
         let Some(it) = table.members.get(&group).filter(|it| Arc::ptr_eq(&it.life, &life)) else {
             return Ok(());
         };
-        (it.record.clone(), it.is_leaving, it.proof, it.own.clone())
+        (it.record.clone(), it.is_leaving, it.proof, it.own.clone(), it.successor)
     };
     let registry = &local.parts.registry;
     let is_destroyed = registry.identity_of(group).incarnation > record.incarnation;
+    let stays =
+        !is_leaving && !is_destroyed && record.stage != Stage::Merged && registry.has(group);
+    if let Some(by) = record.extension.replaced_by.or(successor).filter(|_| stays) {
+        return retire(local, &record, by).await;
+    }
     if !is_leaving {
         let taken = record.shard.frozen().filter(|_| record.stage == Stage::Merged);
         let proof = match taken.map(Proof::Taken).or(known) {
@@ -120,6 +126,52 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         tracing::info!(target: TARGET, %group, history, "the member of a shard is deleted: {proof}");
     }
     remove(local, group, !is_destroyed && registry.has(group)).await
+}
+
+/// Stops a member whose shard is replaced, for good. It may have writes that its successor lacks, so no proof deletes it.
+async fn retire(local: &Arc<Local>, record: &Record, by: GroupId) -> Result<(), ShardError> {
+    let (group, registry) = (record.shard.group, &local.parts.registry);
+    let finding = Finding::ReplacedShard { shard: group, by }.to_string();
+    if record.is_replaced() {
+        if let Ok((identity, _)) =
+            registry.begin_change(group, |it| matches!(it, Phase::Stored(None)))
+        {
+            registry.end_change(identity, Phase::Stored(Some(finding)));
+        }
+        return Ok(());
+    }
+    tracing::warn!(target: TARGET, %group, "{finding}");
+    while_stopped(local, group, finding, move |local| {
+        // The member may have applied entries until it stopped.
+        let Some(mut record) = local.record(group) else { return Ok(()) };
+        let Some(stored) = stored_shard(local, &record)? else { return Ok(()) };
+        let sessions = Record::sessions_in(&stored.record)?;
+        record.extension.replaced_by = Some(by);
+        let stored = record.stored_with(stored.applied, sessions.as_ref().map(|it| (it.0, &it.1)));
+        local.engine()?.open(group)?.store(stored, Transition::None)?;
+        local.table().put(record);
+        Ok(())
+    })
+    .await
+}
+
+/// Stops a member for this reason, and makes a call that has its data alone. The member stays stopped.
+pub(super) async fn while_stopped(
+    local: &Arc<Local>,
+    group: GroupId,
+    reason: String,
+    call: impl FnOnce(&Arc<Local>) -> Result<(), StorageFailure> + Send + 'static,
+) -> Result<(), ShardError> {
+    let parts = &local.parts;
+    let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
+    life::stop(parts, group, &phase).await;
+    let called = async {
+        life::check_workers(parts, group).await?;
+        Ok(local.call(Some(group), call).await?)
+    };
+    let called = called.await;
+    parts.registry.end_change(identity, Phase::Stored(Some(reason)));
+    called
 }
 
 /// `heard` is of the member's own history.
@@ -224,7 +276,7 @@ async fn create(local: &Arc<Local>, record: Record) -> Result<(), ShardError> {
         Start::create(child_start(shard.since, membership))
     };
     let identity = local.parts.registry.begin_create_as(group, incarnation)?;
-    life::create(Arc::clone(&local.parts), identity, start, Some(Box::new(machine))).await?;
+    life::create(Arc::clone(&local.parts), identity, start, Some(machine.into_group())).await?;
     Ok(())
 }
 
@@ -244,7 +296,7 @@ async fn remove(local: &Arc<Local>, group: GroupId, has_log: bool) -> Result<(),
     // The member may have split until it stopped.
     let Some(record) = local.record(group) else { return Ok(()) };
     let remove = move |local: &Arc<Local>| {
-        stored_index(local, &record)?;
+        stored_shard(local, &record)?;
         local.engine()?.remove(group, record.held())
     };
     local.call(Some(group), remove).await?;

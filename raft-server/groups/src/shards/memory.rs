@@ -10,14 +10,15 @@ use raft_core::ports::{
 };
 use raft_core::{GroupId, LogId, LogIndex, Membership, Term};
 use raft_server_node::SnapshotOptions;
-use raft_server_node::typed::{InMemory, TypedMachine};
-use raft_storage::SnapshotStores;
-use serde::de::DeserializeOwned;
+use raft_server_node::typed::{EncodingError, Versioned};
+use raft_storage::{MemSnapshotStores, SnapshotStores};
 use serde::{Deserialize, Serialize};
 
 use super::engine::{ShardEngine, ShardMachine, StoredShard, Transition};
 use super::format::{MAGIC, decode, encode};
 use super::keys::KeyRange;
+use super::managed::ManagedEngine;
+use super::memory_state::MemoryState;
 use super::shard::Shard;
 use crate::host::GroupHost;
 use crate::parts::Parts;
@@ -35,18 +36,8 @@ pub(super) fn is_damage(error: &StorageFailure) -> bool {
     error.reason.contains(DAMAGED)
 }
 
-/// The data of one shard in a [`MemoryEngine`]. The default has no data. Requests and results are
-/// [encoded](raft_server_node::typed::encode). [`TypedMachine::apply_membership`] is not called.
-pub trait MemoryShard: TypedMachine + Default + Serialize + DeserializeOwned {
-    /// Removes and returns the data of the keys from `at` on.
-    #[must_use]
-    fn split_off(&mut self, at: &[u8]) -> Self;
-
-    /// Adds the data of the next shard.
-    fn append(&mut self, next: Self);
-}
-
-/// Keeps each shard in memory, with a checkpoint in the host's snapshot stores.
+/// Keeps each shard in memory, with a checkpoint in the host's snapshot stores. `M` is a [`MemoryShard`](super::MemoryShard), or
+/// for a rolling upgrade of [managed](super::Shards::open_managed) shards an [`Upgrade`](raft_server_node::typed::Upgrade) of two.
 ///
 /// Each step of an operation and each membership writes the whole shard, which applies no command meanwhile. So it suits
 /// small shards. A shard stops if its checkpoint would leave less than a quarter of the disk's reserve.
@@ -57,7 +48,10 @@ pub struct MemoryEngine<M> {
 }
 
 #[derive(Clone, Debug)]
-struct Checkpoints(Weak<Parts>);
+enum Checkpoints {
+    OfHost(Weak<Parts>),
+    Scratch(Arc<MemSnapshotStores>),
+}
 
 #[derive(Serialize, Deserialize)]
 struct Checkpoint {
@@ -69,21 +63,21 @@ struct Checkpoint {
 /// A checkpoint, and that of another shard which belongs to the same atomic write.
 type Written = (Checkpoint, Option<(GroupId, Checkpoint)>);
 
-struct MemoryMachine<M> {
+struct MemoryMachine<M: MemoryState> {
     checkpoints: Checkpoints,
     group: GroupId,
-    state: InMemory<M>,
+    state: M::Machine,
 }
 
-impl<M: MemoryShard> MemoryEngine<M> {
+impl<M: MemoryState> MemoryEngine<M> {
     /// The engine of this host.
     #[must_use]
     pub fn new(host: &GroupHost) -> Self {
-        Self { checkpoints: Checkpoints(Arc::downgrade(host.parts())), shard: PhantomData }
+        Self { checkpoints: Checkpoints::OfHost(Arc::downgrade(host.parts())), shard: PhantomData }
     }
 }
 
-impl<M: MemoryShard> ShardEngine for MemoryEngine<M> {
+impl<M: MemoryState> ShardEngine for MemoryEngine<M> {
     fn list(&self) -> Result<Vec<GroupId>, StorageFailure> {
         for group in self.checkpoints.groups()? {
             match self.checkpoints.read(group) {
@@ -104,8 +98,8 @@ impl<M: MemoryShard> ShardEngine for MemoryEngine<M> {
     }
 
     fn open(&self, group: GroupId) -> Result<Box<dyn ShardMachine>, StorageFailure> {
-        let state = InMemory(self.checkpoints.state::<M>(group)?.unwrap_or_default());
-        Ok(Box::new(MemoryMachine { checkpoints: self.checkpoints.clone(), group, state }))
+        let state = self.checkpoints.state::<M>(group)?.unwrap_or_else(|| M::empty(0));
+        Ok(Box::new(MemoryMachine::<M> { checkpoints: self.checkpoints.clone(), group, state }))
     }
 
     fn remove(&self, group: GroupId, _keys: Option<&KeyRange>) -> Result<(), StorageFailure> {
@@ -116,9 +110,26 @@ impl<M: MemoryShard> ShardEngine for MemoryEngine<M> {
             .map_err(StorageFailure::of)?;
         self.checkpoints.stores()?.remove(group, CHECKPOINTS).map_err(StorageFailure::of)
     }
+
+    fn scratch(&self) -> Result<Box<dyn ShardEngine>, StorageFailure> {
+        let checkpoints = Checkpoints::Scratch(Arc::new(MemSnapshotStores::new()));
+        Ok(Box::new(Self { checkpoints, shard: PhantomData }))
+    }
 }
 
-impl<M: MemoryShard> ShardMachine for MemoryMachine<M> {
+impl<M: MemoryState> ManagedEngine for MemoryEngine<M> {
+    const VERSION_MAX: u32 = M::Machine::VERSION_MAX;
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        M::Machine::check(version, command)
+    }
+
+    fn capture_empty(version: u32) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        M::empty(version).capture()
+    }
+}
+
+impl<M: MemoryState> ShardMachine for MemoryMachine<M> {
     fn execute(&mut self, id: LogId, command: &Bytes, _: &Shard) -> Result<Bytes, ApplyError> {
         self.state.apply(id, command)
     }
@@ -136,22 +147,24 @@ impl<M: MemoryShard> ShardMachine for MemoryMachine<M> {
         own: StoredShard,
         transition: Transition<'_>,
     ) -> Result<(), StorageFailure> {
-        let (other, state) = match transition {
-            Transition::None => (None, M::default()),
-            Transition::Split { child, keys } => (Some(child), self.state.0.split_off(&keys.start)),
+        let (other, mut state) = match transition {
+            Transition::None => (None, M::empty(0)),
+            Transition::Split { child, keys } => {
+                (Some(child), M::split_machine(&mut self.state, &keys.start))
+            }
             Transition::Merge { source } => {
                 let lost =
                     || StorageFailure::of(format!("the checkpoint of shard {} is lost", source.0));
-                self.state.0.append(self.checkpoints.state(source.0)?.ok_or_else(lost)?);
-                (Some(source), M::default())
+                let next = self.checkpoints.state::<M>(source.0)?.ok_or_else(lost)?;
+                M::append_machine(&mut self.state, next)?;
+                (Some(source), M::empty(0))
             }
             Transition::Restore { data, source, .. } => {
                 self.state.restore(LogId::ORIGIN, data)?;
-                (source, M::default())
+                (source, M::empty(0))
             }
         };
-        let other =
-            other.map(|(group, it)| Checkpoint::of(it, &mut InMemory(state)).map(|it| (group, it)));
+        let other = other.map(|(group, it)| Checkpoint::of(it, &mut state).map(|it| (group, it)));
         let written = (Checkpoint::of(own, &mut self.state)?, other.transpose()?);
         self.checkpoints.check_space(self.group, &written)?;
         self.checkpoints.write(self.group, &written)?;
@@ -163,7 +176,11 @@ impl<M: MemoryShard> ShardMachine for MemoryMachine<M> {
     }
 
     fn state_version(&self) -> u32 {
-        M::STATE_VERSION
+        self.state.version()
+    }
+
+    fn upgrade(&mut self) -> Result<(), StorageFailure> {
+        self.state.upgrade(LogId::ORIGIN).map_err(StorageFailure::of)
     }
 
     fn state_digest(&mut self, _: &KeyRange) -> Result<Option<StateDigest>, StorageFailure> {
@@ -184,11 +201,11 @@ impl Checkpoints {
         Ok(all.into_iter().filter(|it| it.1 == CHECKPOINTS).map(|it| it.0).collect())
     }
 
-    fn state<M: MemoryShard>(&self, group: GroupId) -> Result<Option<M>, StorageFailure> {
+    fn state<M: MemoryState>(&self, group: GroupId) -> Result<Option<M::Machine>, StorageFailure> {
         let Some((checkpoint, _)) = self.read(group)? else { return Ok(None) };
-        let mut state = InMemory(M::default());
+        let mut state = M::empty(0);
         state.restore(LogId::ORIGIN, &mut Bytes::from(checkpoint.state))?;
-        Ok(Some(state.0))
+        Ok(Some(state))
     }
 
     fn read(&self, group: GroupId) -> Result<Option<Written>, StorageFailure> {
@@ -205,9 +222,10 @@ impl Checkpoints {
 
     /// A refusal stops one shard, and a full disk would stop the host. Two checkpoints in one write are written twice.
     fn check_space(&self, group: GroupId, (own, other): &Written) -> Result<(), StorageFailure> {
-        let own_bytes = own.state.len();
-        let bytes = other.as_ref().map_or(own_bytes, |(_, it)| 2 * (own_bytes + it.state.len()));
-        let Some(parts) = self.0.upgrade().filter(|_| bytes > UNCHECKED_BYTES_MAX) else {
+        let size = |it: &Checkpoint| it.state.len() + it.record.len();
+        let bytes = other.as_ref().map_or_else(|| size(own), |(_, it)| 2 * (size(own) + size(it)));
+        let Self::OfHost(parts) = self else { return Ok(()) };
+        let Some(parts) = parts.upgrade().filter(|_| bytes > UNCHECKED_BYTES_MAX) else {
             return Ok(());
         };
         let options = (parts.snapshot_options)(SnapshotOptions::shared(self.store(group)?));
@@ -244,7 +262,10 @@ impl Checkpoints {
     }
 
     fn stores(&self) -> Result<Arc<dyn SnapshotStores>, StorageFailure> {
-        let stores = self.0.upgrade().and_then(|parts| lock(&parts.snapshots).clone());
+        let stores = match self {
+            Self::OfHost(parts) => parts.upgrade().and_then(|it| lock(&it.snapshots).clone()),
+            Self::Scratch(stores) => Some(Arc::clone(stores) as Arc<dyn SnapshotStores>),
+        };
         stores.ok_or_else(|| StorageFailure::of("the host has stopped"))
     }
 }

@@ -21,32 +21,54 @@
 //! }
 //! ```
 
+mod answers;
+mod asking;
+mod assembly;
+mod backup;
+mod choice;
 mod duties;
 mod engine;
+mod envelopes;
 mod error;
+mod extension;
 mod format;
 mod gate;
 mod handle;
 mod keys;
 mod lineage;
 mod local;
+mod locate;
 mod machine;
+mod managed;
 mod members;
 mod memory;
+mod memory_state;
 mod moves;
+mod offers;
 mod operations;
 mod port;
 mod proof;
+mod questions;
+mod recovery;
+mod requests;
+mod sessions;
 mod shard;
 mod steps;
 mod strangers;
+mod survey;
+mod survivors;
 mod table;
 mod task;
 
+pub use backup::{Piece, ShardBackup};
 pub use engine::{ShardEngine, ShardMachine, StoredShard, Transition};
 pub use error::ShardError;
 pub(crate) use format::is_urgent_step;
 pub use handle::Shards;
 pub use keys::{BOUNDARY_BYTES_MAX, KeyRange};
-pub use memory::{MemoryEngine, MemoryShard};
-pub use shard::{Activity, Shard};
+pub use managed::{ManagedEngine, Upgrades};
+pub use memory::MemoryEngine;
+pub use memory_state::{MemoryShard, MemoryState};
+pub use questions::Route;
+pub use recovery::LostRange;
+pub use shard::{Activity, FencingToken, Shard};

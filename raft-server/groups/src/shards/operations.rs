@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raft_core::{GroupId, NodeId};
 use raft_server_node::Origin;
 use tokio::time::{sleep, timeout};
@@ -9,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::error::ShardError;
 use super::format::{DONE, Request, encode};
 use super::handle::Shards;
-use super::keys::BOUNDARY_BYTES_MAX;
+use super::keys::{BOUNDARY_BYTES_MAX, KeyRange};
 use super::shard::{Activity, Shard};
 use super::steps::{Operation, Step};
 
@@ -65,7 +66,7 @@ impl Shards {
     /// and learners, and all of them must take part. The source refuses requests meanwhile. A target that has this key is a success.
     ///
     /// # Errors
-    /// When the shards are not here, not adjacent or not aligned, a member is unreachable, the merge is
+    /// When the shards are not here, not adjacent, not aligned or [unlike](ShardError::Unlike), a member is unreachable, the merge is
     /// [aborted](Self::abort), or the time is over.
     pub async fn merge(
         &self,
@@ -186,6 +187,77 @@ impl Shards {
         self.within(group, time_max, work).await
     }
 
+    /// Switches the shards that this host leads to the latest version of this program. Call it at every host, and again until
+    /// [`machine_versions`](raft_server_node::NodeHandle::machine_versions) shows that version for every shard.
+    ///
+    /// # Errors
+    /// The first error of [`NodeHandle::upgrade`](raft_server_node::NodeHandle::upgrade). Other shards may have switched.
+    pub async fn upgrade(&self, time_max: Duration) -> Result<(), ShardError> {
+        let members = self.list().into_iter().filter_map(|it| self.node(it.group).ok());
+        let led = members.filter(|it| it.leadership().leader == Some(self.local.node()));
+        let outcomes = join_all(led.map(|it| async move { it.upgrade(time_max).await })).await;
+        Ok(outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))?)
+    }
+
+    /// Deletes the data and the sessions of a [managed](Self::open_managed) shard on all its members. **That cannot be undone.**
+    ///
+    /// The shard stays, as the record that its keys are dropped: it refuses requests, and a backup passes over it. Dropped shards
+    /// can be merged, so that one group remains of many.
+    ///
+    /// # Errors
+    /// When the shard is not here, is not managed, has other keys than `keys`, or takes part in an operation. When the time is
+    /// over.
+    pub async fn drop_shard(
+        &self,
+        group: GroupId,
+        keys: &KeyRange,
+        time_max: Duration,
+    ) -> Result<(), ShardError> {
+        self.set_dropped(group, Some(keys), time_max).await
+    }
+
+    /// Lets a [dropped](Self::drop_shard) shard serve again, without data.
+    ///
+    /// # Errors
+    /// As `drop_shard`.
+    pub async fn reopen(&self, group: GroupId, time_max: Duration) -> Result<(), ShardError> {
+        self.set_dropped(group, None, time_max).await
+    }
+
+    /// The caller of a drop names the keys, because a merge may have given the shard others since the caller has looked.
+    async fn set_dropped(
+        &self,
+        group: GroupId,
+        dropped: Option<&KeyRange>,
+        time_max: Duration,
+    ) -> Result<(), ShardError> {
+        let work = async {
+            loop {
+                self.describe(group, time_max).await?;
+                let record = self.local.record(group).ok_or(ShardError::NotHere(group))?;
+                let (shard, extension) = (record.shard, record.extension);
+                let obstacle = if dropped.is_some_and(|it| *it != shard.keys) {
+                    format!("has the keys {:?}: name exactly these, or split it first", shard.keys)
+                } else if extension.is_dropped == dropped.is_some() {
+                    return Ok(());
+                } else if extension.machine_version.is_none() {
+                    "is not managed: open the shards of all its members with `open_managed`"
+                        .to_owned()
+                } else if let Some(activity) = shard.activity() {
+                    format!(
+                        "takes part in an operation ({activity:?}): wait for its end, or abort it"
+                    )
+                } else {
+                    let step = if dropped.is_some() { Step::Drop } else { Step::Reopen };
+                    self.take(group, Some(step(shard.version)), time_max).await?;
+                    continue;
+                };
+                return Err(ShardError::Invalid(format!("shard {group} {obstacle}")));
+            }
+        };
+        self.within(group, time_max, work).await
+    }
+
     /// The source is read after the target. While the target keeps its version, no other shard can take the source.
     async fn merge_with_next(
         &self,
@@ -201,9 +273,15 @@ impl Shards {
         if !target.is_aligned_with(&source) {
             return Err(ShardError::NotAligned(target.group));
         }
-        let is_away = |&host: &NodeId| {
-            host != self.local.node() && !self.local.parts.watcher.with(|it| it.is_connected(host))
+        // A switch and a drop change the description, so the merge does not take place after one.
+        let extension = |shard: &Shard| {
+            Some(self.local.record(shard.group).filter(|it| it.shard == *shard)?.extension)
         };
+        let Some((own, other)) = extension(target).zip(extension(&source)) else { return Ok(None) };
+        if !own.may_merge_with(&other) {
+            return Err(ShardError::Unlike(target.group));
+        }
+        let is_away = |&host: &NodeId| !self.local.is_connected(host);
         target.members().find(is_away).map_or(Ok(Some(Operation::Merge { source })), |host| {
             Err(ShardError::Unreachable(host))
         })

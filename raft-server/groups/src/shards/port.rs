@@ -15,6 +15,7 @@ use super::steps::{Operation, Step};
 use super::table::{Table, keep_later};
 use crate::connections::{Note, ShardPort};
 use crate::observation::Finding;
+use crate::unpoisoned::lock;
 
 /// A host that knows so many ordinary groups of other hosts forgets them, and asks again.
 const ORDINARY_MAX: usize = 1 << 17;
@@ -70,7 +71,11 @@ impl ShardPort for Local {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        self.table().strangers.findings()
+        let table = self.table();
+        let replaced = table.members.iter().filter_map(|(&shard, it)| {
+            Some(Finding::ReplacedShard { shard, by: it.record.extension.replaced_by? })
+        });
+        replaced.take(Finding::GROUPS_MAX).chain(table.strangers.findings()).collect()
     }
 
     fn on_unknown_group(&self, group: GroupId, from: NodeId, is_from_leader: bool) {
@@ -119,7 +124,14 @@ impl ShardPort for Local {
                 if let Some((shard, merged)) = proof {
                     self.send(from, &ShardNote::Merged(shard, merged));
                 }
+                let successor = self.table().successor(history, &start);
+                if let Some((shard, replaced)) = successor {
+                    self.send(from, &ShardNote::Replaced(shard, replaced));
+                }
             }
+            ShardNote::Replaced(by, replaced) => self.table().on_replaced(by, &replaced),
+            ShardNote::Question(id, question) => self.on_question((from, id), question),
+            ShardNote::Answer(id, answer) => lock(&self.questions).on_answer((from, id), answer),
             ShardNote::Merged(shard, merged) => self.table().on_merged(shard, from, &merged),
             ShardNote::Tell(fact) => {
                 let slots = &self.parts.watcher.slots;

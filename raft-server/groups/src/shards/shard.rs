@@ -45,6 +45,21 @@ pub enum Activity {
     Moving(NodeId, NodeId),
 }
 
+/// Orders the commands of one key, also across splits, merges and restores: a later command has a higher token. The
+/// [`LogId`] of a command alone can fall, since another shard has another log.
+///
+/// A [restore](super::Shards::restore) relies on the clock of a founder, as the [terms](raft_server_node::recovery::clock_floor) of
+/// a restored cluster do. A shard that is [created](super::Shards::create) begins again.
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
+)]
+pub struct FencingToken {
+    /// The [epoch](Shard::epoch) of the shard.
+    pub epoch: u64,
+    /// The index of the command.
+    pub index: LogIndex,
+}
+
 /// One member in the membership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Seat {
@@ -98,6 +113,12 @@ impl Shard {
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.seats.get(&node).is_some_and(|seat| seat.is_voter)
+    }
+
+    /// The token of the command that [`execute`](super::ShardMachine::execute) gets with this id and this description.
+    #[must_use]
+    pub const fn fencing_token(&self, id: LogId) -> FencingToken {
+        FencingToken { epoch: self.epoch, index: id.index }
     }
 
     /// The operation in progress.

@@ -21,6 +21,10 @@ pub(super) enum Step {
     Thaw(Merge),
     /// This member of the target has the frozen source on its disk. The last report completes the merge.
     Ready(Merge, NodeId, Incarnation),
+    /// Deletes the data of an idle shard of this version. Only a managed shard knows it.
+    Drop(LogIndex),
+    /// Lets a dropped shard of this version serve again.
+    Reopen(LogIndex),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -68,6 +72,8 @@ pub(super) fn after_step(shard: &Shard, step: &Step, id: LogId) -> Option<Shard>
                 next.change = None;
             }
         }
+        (Step::Drop(version) | Step::Reopen(version), None)
+            if *version == shard.version && shard.is_idle() => {}
         _ => return None,
     }
     Some(next)

@@ -47,6 +47,8 @@ pub(super) struct Member {
     pub(super) life: Arc<tokio::sync::Mutex<()>>,
     /// Why it may be deleted, if another host has sent the proof of its merge, or the embedder has destroyed it.
     pub(super) proof: Option<Proof>,
+    /// The shard that names this one as replaced, until that is in the record.
+    pub(super) successor: Option<GroupId>,
     /// The hosts of a shard that seems to have taken its keys. They are asked for that proof.
     pub(super) rivals: Vec<NodeId>,
     /// Whether its removal from this host is decided.
@@ -82,7 +84,7 @@ impl Table {
         } else {
             self.starts.insert(keys.start.clone(), group);
         }
-        let fact = record.held().map(|_| record.fact());
+        let fact = record.held().filter(|_| !record.is_replaced()).map(|_| record.fact());
         if !self.members.contains_key(&group) {
             self.strangers.on_member_changed(group);
         }
@@ -122,6 +124,11 @@ impl Table {
     pub(super) fn holder(&self, key: &[u8]) -> Option<&Shard> {
         let (_, &group) = self.starts.range::<[u8], _>((Unbounded, Included(key))).next_back()?;
         self.shard(group).filter(|shard| shard.keys.contains(key))
+    }
+
+    /// As [`holder`](Self::holder), unless that is replaced.
+    pub(super) fn owner(&self, key: &[u8]) -> Option<&Record> {
+        Some(&self.members.get(&self.holder(key)?.group)?.record).filter(|it| !it.is_replaced())
     }
 
     /// A member that claims one of these keys.
@@ -216,6 +223,22 @@ impl Table {
         });
     }
 
+    /// The shard that has this key here, if it names a history which began at that key as replaced. A restore that has not
+    /// reached its first leader may still be given up.
+    pub(super) fn successor(&self, history: u64, start: &[u8]) -> Option<(GroupId, MergedShard)> {
+        let Record { shard, extension, .. } = self.owner(start)?;
+        let named = extension.replaced.iter().find(|it| it.history == history);
+        Some((shard.group, named.filter(|_| !extension.awaits_epoch)?.clone()))
+    }
+
+    /// Learns from a member of the shard `by` that a history is replaced.
+    pub(super) fn on_replaced(&mut self, by: GroupId, replaced: &MergedShard) {
+        let Some(&group) = self.starts.get(&replaced.start) else { return };
+        self.update(group, |it| {
+            it.record.shard.history == Some(replaced.history) && it.successor.replace(by).is_none()
+        });
+    }
+
     /// Changes a member, and wakes it if `change` returns true.
     pub(super) fn update(&mut self, group: GroupId, change: impl FnOnce(&mut Member) -> bool) {
         if self.members.get_mut(&group).is_some_and(change) {
@@ -275,6 +298,7 @@ impl Member {
             fence: Arc::default(),
             life: Arc::default(),
             proof: None,
+            successor: None,
             rivals: Vec::new(),
             is_leaving: false,
             removed_at: None,

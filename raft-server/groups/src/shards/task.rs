@@ -11,6 +11,7 @@ use raft_core::GroupId;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::answers::respond;
 use super::duties::{attend, send_notes};
 use super::local::Local;
 use crate::unpoisoned::lock;
@@ -32,8 +33,10 @@ pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
         });
     let has_due = Arc::clone(&local.table().has_due);
     let (mut busy, mut waiting, mut swept) = (BTreeSet::new(), BTreeSet::new(), GroupId(0));
-    let mut attending = FuturesUnordered::new();
+    let (mut attending, mut answering) = (FuturesUnordered::new(), FuturesUnordered::new());
     loop {
+        let received = lock(&local.questions).take_received();
+        answering.extend(received.into_iter().map(|(id, it)| Box::pin(respond(local, id, it))));
         while busy.len() < ATTENDED_MAX
             && let Some(group) = local.table().take_due(&busy)
         {
@@ -51,14 +54,19 @@ pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
             _ = sweeps.tick() => {
                 swept = sweep(local, swept);
                 local.table().wake_damaged();
+                lock(&local.offers).expire();
             }
             Some((group, waits)) = attending.next() => {
                 busy.remove(&group);
                 waiting.extend(waits.then_some(group));
             }
+            Some(()) = answering.next() => {}
             () = has_due.notified() => {}
         }
     }
+    drop(answering);
+    lock(&local.questions).close();
+    lock(&local.offers).close();
     while attending.next().await.is_some() {}
     let engine = lock(&local.engine).take();
     drop(engine);

@@ -1,12 +1,15 @@
 //! Splits, merges and moves. The testkit has their random runs.
 
+mod backups;
 mod deletion_log;
 mod last_copies;
 mod lost_disks;
 mod moves;
 mod proofs;
+mod recovery;
+mod sessions;
 pub(crate) mod site;
-mod world;
+pub(crate) mod world;
 
 use raft_core::{Body, GroupId, MemberInfo, MembershipChange, NodeId, Payload};
 use raft_server_groups::shards::{

@@ -7,14 +7,14 @@ use std::time::Duration;
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{GroupId, Identity, Incarnation, Message, NodeId};
 use raft_server_groups::GroupHost;
-use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
-use raft_server_node::typed::encode;
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards, Upgrades};
+use raft_server_node::typed::{CommandId, Upgrade, encode};
 use raft_server_node::{Consistency, NodeHandle, NodeTask, NodeThread, SimulatedHost};
 use raft_storage::{MemLogStore, MemSnapshotStores};
 use raft_transport_mem::Hub;
 use tokio::time::{Instant, sleep};
 
-use super::world::{Filter, Filtered, Words};
+use super::world::{Filter, Filtered, LEFT, LaterWords, RIGHT, Words};
 use crate::cluster::{CLUSTER, PATIENCE, until, voters};
 
 /// Many election timeouts.
@@ -29,6 +29,16 @@ pub(super) struct Site {
     inboxes: Arc<Mutex<BTreeMap<NodeId, Arc<dyn Inbox>>>>,
     filter: Filter,
     starts: u64,
+    /// What the next start of a host runs.
+    pub(super) program: Program,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Program {
+    Plain,
+    Managed,
+    /// Managed, with the first version and the next one.
+    Both(Upgrades),
 }
 
 pub(super) struct Disk {
@@ -49,11 +59,15 @@ pub(crate) struct Virtual(pub(crate) Instant);
 
 impl Site {
     pub(super) async fn new(count: u64) -> Self {
+        Self::running(Program::Plain, count).await
+    }
+
+    pub(super) async fn running(program: Program, count: u64) -> Self {
         let disk = |node| (node, Disk::empty(Incarnation(100 * DISK_DISTANCE + node)));
         let disks = (1..=count).map(disk).collect();
         let filter: Filter = Arc::new(Mutex::new(Box::new(|_| false)));
         let (hosts, inboxes) = Default::default();
-        let mut site = Self { hub: Hub::new(), disks, hosts, inboxes, filter, starts: 0 };
+        let mut site = Self { hub: Hub::new(), disks, hosts, inboxes, filter, starts: 0, program };
         for node in 1..=count {
             site.start(&[node]).await;
         }
@@ -84,10 +98,17 @@ impl Site {
                 Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter, Box::new(|| false)))))
             });
         let host = builder.start().await.unwrap();
-        let shards = Shards::open(&host, MemoryEngine::<Words>::new(&host)).await?;
-        assert!(shards.recover().await.failed.is_empty());
+        let words = MemoryEngine::<Words>::new(&host);
+        let shards = match self.program {
+            Program::Plain => Shards::open(&host, words).await?,
+            Program::Managed => Shards::open_managed(&host, words, Upgrades::Automatic).await?,
+            Program::Both(upgrades) => {
+                let both = MemoryEngine::<Upgrade<Words, LaterWords>>::new(&host);
+                Shards::open_managed(&host, both, upgrades).await?
+            }
+        };
         self.hosts.insert(node, host);
-        Ok(())
+        shards.recover().await.failed.pop().map_or(Ok(()), |(_, error)| Err(error.into()))
     }
 
     pub(super) async fn stop(&mut self, nodes: &[u64]) {
@@ -114,6 +135,11 @@ impl Site {
             self.replace_disk(node, clock);
         }
         self.start(nodes).await;
+    }
+
+    /// Lets many election timeouts pass.
+    pub(super) async fn let_time_pass() {
+        sleep(LONG).await;
     }
 
     pub(super) fn drop_messages(&self, is_dropped: impl FnMut(&Message) -> bool + Send + 'static) {
@@ -148,6 +174,35 @@ impl Site {
             self.put(node, &keys.start).await;
         }
         sleep(LONG).await;
+    }
+
+    /// Three hosts, of so many, have the shards `LEFT` before "m" and `RIGHT` after it, with the words "a", "m" and "z".
+    pub(super) async fn with_two_shards(program: Program, count: u64) -> Self {
+        let site = Self::running(program, count).await;
+        site.found(LEFT, KeyRange::default(), &[1, 2, 3]).await;
+        site.put(1, b"a").await;
+        site.put(1, b"z").await;
+        site.split(1, LEFT, b"m", RIGHT).await;
+        site
+    }
+
+    /// Makes one attempt of a command in a session. Returns whether the word was new.
+    pub(super) async fn execute(
+        &self,
+        node: u64,
+        group: GroupId,
+        id: CommandId<'_>,
+        word: &[u8],
+    ) -> Result<bool, ShardError> {
+        let (keys, command) = (KeyRange::single(word), encode(&word).unwrap());
+        self.member(node, group).await;
+        Ok(self.at(node).execute(group, keys, id, &command, LONG).await? == encode(&true).unwrap())
+    }
+
+    /// The id of the first command in a new session.
+    pub(super) async fn session(&self, node: u64, group: GroupId) -> CommandId<'static> {
+        let session = self.at(node).open_session(group, "web", LONG).await.unwrap();
+        CommandId { owner: "web", session, serial: 1 }
     }
 
     pub(super) async fn split(&self, node: u64, group: GroupId, at: &[u8], child: GroupId) {

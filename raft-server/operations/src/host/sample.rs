@@ -67,7 +67,12 @@ impl Sample {
             .or_else(|| {
                 findings
                     .find(|it| {
-                        matches!(it, Finding::GroupProblem(..) | Finding::UnrelatedShard { .. })
+                        matches!(
+                            it,
+                            Finding::GroupProblem(..)
+                                | Finding::UnrelatedShard { .. }
+                                | Finding::ReplacedShard { .. }
+                        )
                     })
                     .map(ToString::to_string)
             })

@@ -1,0 +1,169 @@
+//! Answers the questions of hosts about the shards of this one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use raft_core::ports::StorageFailure;
+use raft_core::{GroupId, LogId, Membership};
+use raft_server_node::Consistency;
+
+use super::error::ShardError;
+use super::format::{Record, Request, ShardNote, Stage, encode};
+use super::keys::KeyRange;
+use super::local::Local;
+use super::offers::Offer;
+use super::questions::{Answer, Head, Position, Question, QuestionId, Route, Sighting};
+use super::survivors;
+use crate::error::{GroupError, describe};
+use crate::unpoisoned::lock;
+
+/// So many descriptions fit into one host message.
+const SIGHTINGS_MAX: usize = 64;
+/// A member has so many election timeouts to find a leader.
+const CONFIRMATION_TIMEOUTS: u32 = 3;
+
+pub(super) async fn respond(local: &Arc<Local>, id: QuestionId, question: Question) {
+    let answer = answer(local, id, question).await;
+    let answer = answer.unwrap_or_else(|error| Answer::Failed(describe(&error)));
+    if id.0 == local.node() {
+        lock(&local.questions).on_answer(id, answer);
+    } else {
+        local.send(id.0, &ShardNote::Answer(id.1, answer));
+    }
+    lock(&local.questions).on_responded(id);
+}
+
+async fn answer(
+    local: &Arc<Local>,
+    id: QuestionId,
+    question: Question,
+) -> Result<Answer, ShardError> {
+    Ok(match question {
+        Question::Owner(key) => {
+            confirm(local, &key).await.map_or(Answer::Nothing, |it| Answer::Owner(it.into()))
+        }
+        Question::Survey(keys) => Answer::Survey(sight(local, &keys).await?),
+        Question::Capture(group) => Answer::Offer(id.1, capture(local, id, group).await?),
+        Question::Salvage(group) => Answer::Offer(id.1, salvage(local, id, group).await?),
+        Question::Read(offer, at) => Answer::Bytes(read(local, (id.0, offer), at).await?),
+        Question::Take(group, step) => {
+            if let Some(member) =
+                local.parts.registry.handle(group).filter(|_| local.record(group).is_some())
+            {
+                let _ = member.propose(encode(&Request::Step(step)).into()).await;
+            }
+            Answer::Nothing
+        }
+    })
+}
+
+/// The route to the member on this host that has a key, if its shard owns the key now.
+async fn confirm(local: &Local, key: &[u8]) -> Option<Route> {
+    let group = local.table().owner(key)?.shard.group;
+    is_current(local, group, local.parts.settings.election_timeout_min).await.then_some(())?;
+    let leader = local.parts.registry.handle(group)?.leadership().leader;
+    let table = local.table();
+    let record =
+        table.owner(key).filter(|it| it.shard.group == group && it.shard.frozen().is_none())?;
+    let (shard, is_dropped) = (record.shard.clone(), record.extension.is_dropped);
+    Some(Route { shard, host: local.node(), leader, is_dropped })
+}
+
+/// Whether the member on this host has applied all that its shard had committed before this call.
+async fn is_current(local: &Local, group: GroupId, time_max: Duration) -> bool {
+    let Some(member) = local.parts.registry.handle(group) else { return false };
+    member.read_within(Bytes::new(), Consistency::Linearizable, time_max).await.is_ok()
+}
+
+/// The members on this host that are within or beside these keys.
+async fn sight(local: &Arc<Local>, keys: &KeyRange) -> Result<Vec<Sighting>, ShardError> {
+    let is_near =
+        |it: &KeyRange| it.overlaps(keys) || it.ends_at(&keys.start) || keys.ends_at(&it.start);
+    let groups: Vec<_> = {
+        let table = local.table();
+        let near = table.members.iter().filter(|(_, it)| is_near(&it.record.shard.keys));
+        near.map(|(&group, _)| group).collect()
+    };
+    if groups.len() > SIGHTINGS_MAX {
+        return Err(ShardError::Invalid(format!(
+            "it has more than {SIGHTINGS_MAX} shards at the keys {keys:?}: recover a part of them at a time"
+        )));
+    }
+    let time_max = local.parts.settings.election_timeout_min.saturating_mul(CONFIRMATION_TIMEOUTS);
+    let sighting = |group| async move {
+        let is_confirmed = is_current(local, group, time_max).await;
+        let log = local.parts.log.recovered(group).await;
+        let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
+        let registry = &local.parts.registry;
+        (registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
+        let (has_data, is_replaced) =
+            (record.held().is_some() && log.is_ok(), record.is_replaced());
+        let mut log = log.ok().flatten();
+        let last = log.as_ref().map_or(LogId::ORIGIN, |it| it.terms.last());
+        let (host, Record { shard, incarnation, membership, .. }) = (local.node(), record);
+        let later = log.as_mut().and_then(|it| it.memberships.pop()).map(|it| it.1);
+        let memberships =
+            [membership].into_iter().chain(later).map(Membership::without_record).collect();
+        Some(Sighting {
+            host,
+            shard,
+            incarnation,
+            memberships,
+            has_data,
+            is_replaced,
+            is_confirmed,
+            last,
+        })
+    };
+    Ok(join_all(groups.into_iter().map(sighting)).await.into_iter().flatten().collect())
+}
+
+/// Offers a state of a shard with every write that was acknowledged before this call.
+async fn capture(
+    local: &Arc<Local>,
+    id: QuestionId,
+    group: GroupId,
+) -> Result<Vec<Head>, ShardError> {
+    let captured = async {
+        let member = local.record(group).and_then(|_| local.parts.registry.handle(group));
+        let time_max = local.parts.settings.election_timeout_min;
+        let state = member.ok_or(ShardError::NotHere(group))?.backup(time_max).await?;
+        Ok(local.work(move || Offer::of(vec![(state.last, state.source)], None)).await?)
+    };
+    offer(local, id, captured).await
+}
+
+/// Offers what the member of a lost shard has.
+async fn salvage(
+    local: &Arc<Local>,
+    id: QuestionId,
+    group: GroupId,
+) -> Result<Vec<Head>, ShardError> {
+    let salvaged = async {
+        let salvaged = local.parts.machine.complete(survivors::salvage(Arc::clone(local), group));
+        salvaged.await.ok_or(GroupError::HostStopped)?
+    };
+    offer(local, id, salvaged).await
+}
+
+async fn read(local: &Local, id: QuestionId, at: Position) -> Result<Vec<u8>, ShardError> {
+    let reader = lock(&local.offers).reader(id)?;
+    let read = local.work(move || Ok::<_, StorageFailure>(lock(&reader).read(at)));
+    let chunk = read.await?;
+    lock(&local.offers).on_read(id, at, chunk.as_ref().is_ok_and(Vec::is_empty));
+    Ok(chunk?)
+}
+
+async fn offer(
+    local: &Local,
+    id: QuestionId,
+    new: impl Future<Output = Result<Offer, ShardError>>,
+) -> Result<Vec<Head>, ShardError> {
+    if let Some(heads) = lock(&local.offers).admit(id)? {
+        return Ok(heads);
+    }
+    let offer = new.await?;
+    Ok(lock(&local.offers).put(id, offer))
+}

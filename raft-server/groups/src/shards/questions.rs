@@ -1,0 +1,154 @@
+//! Questions that one host asks another about its shards. They travel as notes, so each is repeated until it is answered, and
+//! each is safe to repeat. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_core::{GroupId, Incarnation, LogId, Membership, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use super::keys::KeyRange;
+use super::shard::Shard;
+use super::steps::Step;
+
+/// The questions that a host answers at a time. Further ones are dropped, and asked again.
+const IN_PROGRESS_MAX: usize = 1_024;
+
+/// The other host, and the number that the asking host has given to a question.
+pub(super) type QuestionId = (NodeId, u64);
+
+/// Variants keep their positions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Question {
+    /// Which shard owns this key, as its leader confirms?
+    Owner(Vec<u8>),
+    /// Which members are within or beside these keys?
+    Survey(KeyRange),
+    /// Offer a backup of this shard.
+    Capture(GroupId),
+    /// Stop the member of this shard, and offer the result of its whole log.
+    Salvage(GroupId),
+    /// The bytes at a position of the offer with this number.
+    Read(u64, Position),
+    /// Propose this step, and answer whatever its outcome.
+    Take(GroupId, Step),
+}
+
+/// Variants keep their positions.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Answer {
+    Failed(String),
+    /// The host has nothing to state.
+    Nothing,
+    Owner(Box<Route>),
+    Survey(Vec<Sighting>),
+    /// The number of an offer, and its pieces.
+    Offer(u64, Vec<Head>),
+    /// Empty at the end of a piece.
+    Bytes(Vec<u8>),
+}
+
+/// Which shard owns a key, and where it runs.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Route {
+    /// The shard, with its keys and its members.
+    pub shard: Shard,
+    /// A host whose member serves. It is the calling host if its own member has responded in time.
+    pub host: NodeId,
+    /// The leader, if that member knows it.
+    pub leader: Option<NodeId>,
+    /// Whether the shard is [dropped](super::Shards::drop_shard).
+    pub is_dropped: bool,
+}
+
+/// One member, as its host sees it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Sighting {
+    pub(super) host: NodeId,
+    /// What it has applied.
+    pub(super) shard: Shard,
+    pub(super) incarnation: Incarnation,
+    /// The one that it has applied, and the last one in its log.
+    pub(super) memberships: Vec<Membership>,
+    pub(super) has_data: bool,
+    pub(super) is_replaced: bool,
+    /// Whether a leader has confirmed the description.
+    pub(super) is_confirmed: bool,
+    /// The end of its log.
+    pub(super) last: LogId,
+}
+
+/// Describes one piece of an offer.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub(super) shard: Shard,
+    pub(super) last: LogId,
+    pub(super) merge: Option<Unconfirmed>,
+}
+
+/// A merge that only the log of a survivor has completed. It may not have been committed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Unconfirmed {
+    /// The epoch of the target before it.
+    pub(super) target_epoch: u64,
+    /// The frozen source.
+    pub(super) source: Shard,
+}
+
+/// The number of a piece in its offer, and of a chunk in that piece.
+pub(super) type Position = (usize, u64);
+
+#[derive(Default)]
+pub(super) struct Questions {
+    /// Random at first, so that a late answer to an earlier process fits no question.
+    last_number: Option<u64>,
+    asked: BTreeMap<QuestionId, oneshot::Sender<Answer>>,
+    received: Vec<(QuestionId, Question)>,
+    in_progress: BTreeSet<QuestionId>,
+    is_closed: bool,
+}
+
+impl Questions {
+    /// Returns the number of a new question, and where its answer arrives.
+    pub(super) fn begin(
+        &mut self,
+        host: NodeId,
+        first: impl FnOnce() -> u64,
+    ) -> (u64, oneshot::Receiver<Answer>) {
+        let number =
+            *self.last_number.insert(self.last_number.map_or_else(first, |it| it.wrapping_add(1)));
+        let (sender, receiver) = oneshot::channel();
+        self.asked.extend((!self.is_closed).then_some(((host, number), sender)));
+        (number, receiver)
+    }
+
+    pub(super) fn forget(&mut self, id: QuestionId) {
+        self.asked.remove(&id);
+    }
+
+    /// Ends all waiting, when the host stops.
+    pub(super) fn close(&mut self) {
+        *self = Self { is_closed: true, ..Self::default() };
+    }
+
+    pub(super) fn on_responded(&mut self, id: QuestionId) {
+        self.in_progress.remove(&id);
+    }
+
+    pub(super) fn on_question(&mut self, id: QuestionId, question: Question) {
+        if self.in_progress.len() < IN_PROGRESS_MAX && self.in_progress.insert(id) {
+            self.received.push((id, question));
+        }
+    }
+
+    pub(super) fn on_answer(&mut self, id: QuestionId, answer: Answer) {
+        if let Some(asker) = self.asked.remove(&id) {
+            let _ = asker.send(answer);
+        }
+    }
+
+    pub(super) fn take_received(&mut self) -> Vec<(QuestionId, Question)> {
+        std::mem::take(&mut self.received)
+    }
+}

@@ -1,0 +1,252 @@
+//! Gives the keys of lost shards a new shard, from their survivors or from a backup.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use raft_core::{GroupId, LogId, LogIndex, Membership, NodeId};
+use tokio::time::{sleep, timeout};
+
+use super::asking::{ask, unexpected};
+use super::assembly::assemble;
+use super::backup::{Collector, Piece, ShardBackup};
+use super::choice::{Choice, check_related};
+use super::error::ShardError;
+use super::format::{Record, Stage};
+use super::handle::{Shards, check_keys};
+use super::keys::KeyRange;
+use super::lineage::{MergedShard, latest_within};
+use super::members::settle;
+use super::questions::{Answer, Question, Sighting};
+use super::shard::Shard;
+use super::survey::{Verdict, judge};
+use crate::error::GroupError;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::shards";
+
+/// The epoch of a restored shard is at least so far above those in its backup, also if no clock is set.
+const EPOCH_DISTANCE: u64 = 1 << 20;
+
+/// Keys whose shards have lost their quorum for good, or that a new cluster does not have yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LostRange {
+    keys: KeyRange,
+    stopped: BTreeSet<NodeId>,
+}
+
+impl LostRange {
+    /// The caller confirms that these hosts are stopped, and **never start again with their data** unless too few of them remain
+    /// for a quorum. Otherwise the keys would have two owners. Every other listed host must answer.
+    #[must_use]
+    pub fn confirm_stopped(keys: KeyRange, hosts: impl IntoIterator<Item = NodeId>) -> Self {
+        Self { keys, stopped: hosts.into_iter().collect() }
+    }
+}
+
+/// Recovery. The other shards serve meanwhile. Both calls first ask every host, and end a split or a merge in which a live shard
+/// waits for a lost one. `time_max` limits that, and not the time that the data takes.
+impl Shards {
+    /// Makes a backup of lost keys from the members that have survived on all hosts. For each key it has the latest state that
+    /// any of them has, with the entries that they did not know to be committed. The members that it reads are stopped, and keep
+    /// their data. `directory` is as for [`backup`](Self::backup).
+    ///
+    /// # Errors
+    /// [`ShardError::Owned`] if a shard with a quorum has one of the keys. When a host neither answers nor is confirmed to be
+    /// stopped, the range cuts an unfinished merge, no member has survived, or the engine has no
+    /// [scratch](super::ShardEngine::scratch).
+    pub async fn salvage(
+        &self,
+        lost: &LostRange,
+        directory: Option<&Path>,
+        time_max: Duration,
+    ) -> Result<ShardBackup, ShardError> {
+        check_keys(&lost.keys)?;
+        let sightings = self.survey(lost, None, time_max).await?;
+        let mut survivors = Vec::from_iter(
+            sightings.iter().filter(|it| it.has_data && it.shard.keys.overlaps(&lost.keys)),
+        );
+        check_related(&survivors)?;
+        if survivors.is_empty() {
+            let keys = &lost.keys;
+            return Err(ShardError::Invalid(format!(
+                "no member with the keys {keys:?} has survived: restore a backup"
+            )));
+        }
+        // Of one history, the log with the highest last entry has every acknowledged write that any log has.
+        survivors.sort_by_key(|it| Reverse(it.last));
+        let mut histories = BTreeSet::new();
+        let (best, others): (Vec<_>, Vec<_>) = survivors
+            .into_iter()
+            .partition(|it| histories.insert((it.shard.group, it.shard.history)));
+        let (mut collector, mut choice) =
+            (Collector::new(&self.local, directory).await?, Choice::new(&lost.keys, &sightings));
+        for Sighting { host, shard, .. } in best {
+            choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, false);
+        }
+        // The best log may have skipped a split, and then lacks the keys of the child.
+        for Sighting { host, shard, .. } in others {
+            if choice.lacks_some_of(&shard.keys) {
+                choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, true);
+            }
+        }
+        collector.finish(choice.pieces()).await
+    }
+
+    /// Creates a founder of a new shard with the lost keys, and with the data and the sessions that a backup has for them. As with
+    /// [`create`](Self::create), an operator does so **once** at each founder, with the same arguments. `group` must never have
+    /// been used. Returns what is restored, and so what may be lost.
+    ///
+    /// The new shard names those that it replaces. Their members stop once they learn that, keep their data, and are
+    /// [reported](crate::Finding::ReplacedShard). A host cannot have both: save a [salvage](Self::salvage), and destroy the old member
+    /// before its host becomes a member of the new shard.
+    ///
+    /// # Errors
+    /// Those of `create` and of `salvage`, and when the backup lacks one of the keys or cannot be read.
+    pub async fn restore(
+        &self,
+        group: GroupId,
+        founders: Membership,
+        lost: &LostRange,
+        backup: &ShardBackup,
+        time_max: Duration,
+    ) -> Result<Vec<Piece>, ShardError> {
+        let (keys, founders) = (lost.keys.clone(), founders.without_record());
+        self.check_founding(group, &keys, &founders)?;
+        self.check_unused(&self.local.table(), group)?;
+        let pieces = backup.cut(&keys)?;
+        let sightings = self.survey(lost, Some(group), time_max).await?;
+        let old = pieces.iter().map(|it| &it.shard).chain(sightings.iter().map(|it| &it.shard));
+        if let Some(other) = old.clone().find(|it| it.group == group) {
+            return Err(ShardError::Invalid(format!(
+                "the shard of {:?} had the id {group}: choose a new one",
+                other.keys
+            )));
+        }
+        let named = old.filter_map(|it| {
+            Some(MergedShard {
+                epoch: it.epoch,
+                history: it.history?,
+                start: it.keys.start.clone(),
+            })
+        });
+        let epoch = pieces
+            .iter()
+            .map(|it| it.shard.epoch)
+            .max()
+            .unwrap_or(0)
+            .saturating_add(EPOCH_DISTANCE);
+        let shard =
+            Shard { epoch, ..Shard::new(group, keys.clone(), LogId::FIRST_STATE, &founders) };
+        let mut record =
+            Record::new(shard, founders, Stage::Holding, self.local.parts.identity.incarnation);
+        (record.extension.replaced, record.extension.awaits_epoch) =
+            (latest_within(&keys, named), true);
+        let founded = self.clone().found(record, backup.clone(), pieces.clone());
+        self.local.parts.machine.complete(founded).await.ok_or(GroupError::HostStopped)??;
+        pieces.iter().for_each(
+            |piece| tracing::warn!(target: TARGET, %group, "a shard is restored: {piece}"),
+        );
+        Ok(pieces)
+    }
+
+    /// Stores the data and the record in one write. From then on the member starts as one that is created, also after a crash.
+    async fn found(
+        self,
+        record: Record,
+        backup: ShardBackup,
+        pieces: Vec<Piece>,
+    ) -> Result<(), ShardError> {
+        let (local, Shard { group, keys, .. }) = (&self.local, record.shard.clone());
+        let _closing = local.parts.registry.delay_stop().ok_or(GroupError::HostStopped)?;
+        let mut earlier = None;
+        loop {
+            let other = {
+                let mut table = local.table();
+                self.check_unused(&table, group)?;
+                let Some(other) = table.claimant(&keys) else {
+                    table.incoming.insert((group, LogIndex::ZERO), keys);
+                    table.unborn.insert(group, group);
+                    break;
+                };
+                other
+            };
+            if earlier.replace(other) == Some(other) {
+                return Err(ShardError::Invalid(format!(
+                    "this host has a member of shard {other} with some of these keys: save a salvage and destroy that member, or choose other founders"
+                )));
+            }
+            // It may be destroyed, and not yet removed.
+            settle(local, other).await?;
+        }
+        let own = Arc::clone(local);
+        let stored = local.work(move || assemble(&own, record, &backup, &pieces)).await;
+        // A write that has failed may have taken effect, and then keeps its keys and its id.
+        let is_absent = stored.is_err()
+            && local
+                .call(Some(group), move |it| it.engine()?.stored(group))
+                .await
+                .is_ok_and(|it| it.is_none());
+        {
+            let mut table = local.table();
+            if stored.is_ok() || is_absent {
+                table.end_installs(group, LogIndex::ZERO);
+                table.unborn.remove(&group);
+            }
+            table.put(stored?);
+        }
+        settle(local, group).await
+    }
+
+    /// Returns the members at these keys, except the founders of `new`, once nothing is left to settle.
+    async fn survey(
+        &self,
+        lost: &LostRange,
+        new: Option<GroupId>,
+        time_max: Duration,
+    ) -> Result<Vec<Sighting>, ShardError> {
+        let (local, known) = (&self.local, &self.local.hosts() | &lost.stopped);
+        if let Some(&host) = lost.stopped.iter().find(|&&it| local.is_connected(it)) {
+            return Err(ShardError::Host(
+                host,
+                "it is connected: stop it, or do not name it as stopped".to_owned(),
+            ));
+        }
+        let of_host = |&host| async move {
+            match ask(local, host, Question::Survey(lost.keys.clone())).await {
+                Ok(Answer::Survey(sightings)) => Ok(sightings),
+                Ok(_) => Err(unexpected(host)),
+                Err(_) if !local.is_connected(host) => Err(ShardError::Host(
+                    host,
+                    "it is not connected: start it, or confirm that it is stopped".to_owned(),
+                )),
+                Err(error) => Err(error),
+            }
+        };
+        let mut obstacle = None;
+        let survey = async {
+            loop {
+                let mut sightings =
+                    try_join_all(known.difference(&lost.stopped).map(of_host)).await?.concat();
+                sightings.retain(|it| !it.is_founder_of(new, &lost.keys));
+                match judge(&lost.keys, &sightings, &known)? {
+                    Verdict::Lost => return Ok(sightings),
+                    Verdict::Settle(host, group, step) => {
+                        obstacle = Some(ShardError::TimedOut(group, None));
+                        ask(local, host, Question::Take(group, step)).await?;
+                    }
+                    Verdict::Wait(reason) => obstacle = Some(reason),
+                }
+                sleep(local.parts.settings.heartbeat_interval).await;
+            }
+        };
+        let outcome = timeout(time_max, survey).await;
+        outcome.unwrap_or_else(|_| {
+            let late = "not every host has answered in time: allow five election timeouts, and upgrade all hosts to this release";
+            Err(obstacle.unwrap_or_else(|| ShardError::Invalid(late.to_owned())))
+        })
+    }
+}

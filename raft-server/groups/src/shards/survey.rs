@@ -1,0 +1,166 @@
+//! Finds out whether a range of keys is lost, from what each host has there. A recovery never takes keys from a shard that could
+//! serve them, and never leaves a split or a merge that could give them a second owner. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_core::{GroupId, Membership, NodeId};
+
+use super::error::ShardError;
+use super::keys::KeyRange;
+use super::questions::Sighting;
+use super::shard::{Change, Shard};
+use super::steps::Step;
+
+/// The members of one shard.
+struct Seen<'a> {
+    /// One with the latest description.
+    latest: &'a Sighting,
+    members: Vec<&'a Sighting>,
+}
+
+/// What has to happen before the keys are recovered.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    Lost,
+    /// The member of a live shard on this host proposes a step, which ends an operation with a lost shard.
+    Settle(NodeId, GroupId, Step),
+    /// This reason should pass.
+    Wait(ShardError),
+}
+
+/// Judges the sightings of all hosts that are not stopped. `known` has those hosts and the stopped ones.
+pub(super) fn judge(
+    keys: &KeyRange,
+    sightings: &[Sighting],
+    known: &BTreeSet<NodeId>,
+) -> Result<Verdict, ShardError> {
+    let mut shards = BTreeMap::<_, Seen<'_>>::new();
+    for it in sightings {
+        let new = Seen { latest: it, members: Vec::new() };
+        let seen = shards.entry((it.shard.group, it.shard.history)).or_insert(new);
+        seen.latest =
+            std::cmp::max_by_key(seen.latest, it, |it| (it.shard.version, it.is_confirmed));
+        seen.members.push(it);
+    }
+    let shards = Vec::from_iter(
+        shards.into_values().filter(|it| !it.members.iter().any(|it| it.is_replaced)),
+    );
+    let (live, lost): (Vec<_>, Vec<_>) = shards.iter().partition(|it| it.is_live());
+    let has_live_target =
+        |source: &Shard| live.iter().any(|it| it.shard().keys.ends_at(&source.keys.start));
+    // A frozen shard serves no request, and only its target could thaw it.
+    let is_abandoned = |it: &Shard| {
+        it.frozen().is_some() && live.iter().all(|other| other.shard().partner() != Some(it.group))
+    };
+    if let Some(step) = live.iter().find_map(|it| it.thaw(&lost)) {
+        return Ok(step);
+    }
+    let mut serving = live.iter().map(|it| it.shard()).filter(|it| !is_abandoned(it));
+    if let Some(owner) = serving.clone().find(|it| it.keys.overlaps(keys)) {
+        return Err(ShardError::Owned(owner.group, owner.keys.clone()));
+    }
+    for seen in shards.iter().filter(|it| !it.is_live() || is_abandoned(it.shard())) {
+        let shard = seen.shard();
+        let is_outdated = serving.clone().any(|it| it.keys.contains(&shard.keys.start));
+        let is_source = shard.frozen().is_some() && !has_live_target(shard) && !is_outdated;
+        let is_target =
+            shard.merging().is_some() && shard.keys.ends_at(&keys.start) && !is_outdated;
+        if is_target
+            || is_source && (shard.keys.start == keys.start || keys.ends_at(&shard.keys.start))
+        {
+            return Err(ShardError::Invalid(format!(
+                "shard {} with the keys {:?} takes part in a merge that may have completed: recover the keys of both shards at once",
+                shard.group, shard.keys
+            )));
+        }
+        if let Some(host) =
+            shard.members().find(|it| !known.contains(it) && shard.keys.overlaps(keys))
+        {
+            return Err(ShardError::Invalid(format!(
+                "shard {} has a member on host {host}: list that host as a peer, or confirm that it is stopped",
+                shard.group
+            )));
+        }
+    }
+    // No shard would name such a member as replaced, since its first key is elsewhere.
+    let mut members = shards.iter().flat_map(|it| &it.members);
+    if let Some(it) = members.find(|it| it.has_data && it.shard.keys.can_split_at(&keys.start)) {
+        let error = ShardError::Invalid(format!(
+            "shard {} has the keys {:?} on host {}: recover the keys from its first one on, or destroy that member if it is outdated",
+            it.shard.group, it.shard.keys, it.host
+        ));
+        let lags = serving.any(|other| other.keys.contains(&it.shard.keys.start));
+        return if lags { Ok(Verdict::Wait(error)) } else { Err(error) };
+    }
+    let mut before = live.iter().filter(|it| it.shard().keys.ends_at(&keys.start));
+    Ok(before.find_map(|it| it.release()).unwrap_or(Verdict::Lost))
+}
+
+impl Sighting {
+    /// Whether it belongs to the shard that is being restored, and that an earlier call has founded.
+    pub(super) fn is_founder_of(&self, new: Option<GroupId>, keys: &KeyRange) -> bool {
+        Some(self.shard.group) == new && self.shard.keys == *keys && self.shard.history.is_none()
+    }
+}
+
+impl Seen<'_> {
+    const fn shard(&self) -> &Shard {
+        &self.latest.shard
+    }
+
+    /// A quorum that has its data could elect a leader at any moment. A shard without a history is being founded.
+    fn is_live(&self) -> bool {
+        let has_quorum = |membership: &Membership| {
+            let is_pinned = |it: &Sighting| {
+                membership.incarnation(it.host).is_none_or(|own| own == it.incarnation)
+            };
+            let votes = |node| {
+                self.members.iter().any(|it| it.host == node && it.has_data && is_pinned(it))
+            };
+            !membership.voters.is_empty() && membership.is_quorum(votes)
+        };
+        self.members.iter().any(|it| it.is_confirmed)
+            || self.latest.memberships.iter().any(has_quorum)
+            || self.shard().history.is_none()
+    }
+
+    /// Frees this live source from a lost target, if the merge cannot have completed: it is aborted, or the source has not frozen.
+    fn thaw(&self, lost: &[&Seen<'_>]) -> Option<Verdict> {
+        let source = self.shard();
+        let merge = lost.iter().find_map(|target| match *target.shard().change.as_ref()? {
+            Change::Merging { merge, .. } if merge.source == source.group => {
+                Some(merge).filter(|it| it.source_version == source.version)
+            }
+            Change::Aborting(merge) if merge.source == source.group => {
+                Some(merge).filter(|it| !source.has_declined(*it))
+            }
+            Change::Merging { .. }
+            | Change::Aborting(_)
+            | Change::Splitting(_)
+            | Change::Frozen(_)
+            | Change::Moving(_) => None,
+        })?;
+        Some(self.settle(Step::Thaw(merge)))
+    }
+
+    /// Ends the operation in which this live shard waits for the lost shard after it.
+    fn release(&self) -> Option<Verdict> {
+        let shard = self.shard();
+        match shard.change.as_ref()? {
+            Change::Merging { .. } => Some(self.settle(Step::Abort(shard.since.index))),
+            Change::Aborting(_) | Change::Splitting(_) => {
+                Some(self.settle(Step::End(shard.version)))
+            }
+            Change::Frozen(_) | Change::Moving(_) => None,
+        }
+    }
+
+    /// An outdated description must not decide: the source may have frozen since, and the merge may have completed.
+    fn settle(&self, step: Step) -> Verdict {
+        let Sighting { host, ref shard, is_confirmed, .. } = *self.latest;
+        if is_confirmed {
+            return Verdict::Settle(host, shard.group, step);
+        }
+        Verdict::Wait(ShardError::TimedOut(shard.group, shard.activity()))
+    }
+}

@@ -1,0 +1,216 @@
+//! Shards that have lost their quorum.
+
+use raft_core::{Body, GroupId, NodeId};
+use raft_server_groups::Finding;
+use raft_server_groups::shards::{Activity, KeyRange, LostRange, ShardBackup, ShardError};
+
+use super::site::{LONG, Program, Site};
+use super::world::{LEFT, RIGHT};
+use crate::cluster::{PATIENCE, until, voters};
+
+const NEW: GroupId = GroupId(9);
+
+fn from(start: &[u8], stopped: &[u64]) -> LostRange {
+    let keys = KeyRange { start: start.to_vec(), end: None };
+    LostRange::confirm_stopped(keys, stopped.iter().copied().map(NodeId))
+}
+
+/// `LEFT` is on the hosts 1 to 3, and `RIGHT` on 3 to 5.
+async fn apart(program: Program) -> Site {
+    let site = Site::with_two_shards(program, 6).await;
+    site.shift(3, RIGHT, 1, 4).await;
+    site.shift(3, RIGHT, 2, 5).await;
+    site
+}
+
+async fn lose(site: &mut Site, nodes: &[u64]) {
+    site.stop(nodes).await;
+    Site::let_time_pass().await;
+}
+
+async fn restore(site: &Site, nodes: &[u64], lost: &LostRange, backup: &ShardBackup) {
+    for &node in nodes {
+        let founders = voters(nodes.iter().copied());
+        site.at(node).restore(NEW, founders, lost, backup, PATIENCE).await.unwrap();
+    }
+}
+
+async fn until_replaced(site: &Site, node: u64, shard: GroupId) {
+    let finding = Finding::ReplacedShard { shard, by: NEW };
+    until("it is reported", || site.host(node).explain().findings.contains(&finding)).await;
+    assert!(site.host(node).group(shard).is_none() && site.host(node).groups().contains(&shard));
+}
+
+async fn until_activity(site: &Site, node: u64, key: &[u8], activity: Activity) {
+    let has_begun = || site.at(node).find(key).is_some_and(|it| it.activity() == Some(activity));
+    until("the operation begins", has_begun).await;
+}
+
+async fn lead_at_1(site: &Site) {
+    for group in [LEFT, RIGHT] {
+        let member = site.member(1, group).await;
+        member.transfer_leadership_within(Some(NodeId(1)), PATIENCE).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_shard_continues_from_its_survivor_and_its_old_members_stop() {
+    let mut site = apart(Program::Managed).await;
+    let id = site.session(3, RIGHT).await;
+    assert!(site.execute(3, RIGHT, id, b"y").await.unwrap());
+    let epoch = site.at(3).find(b"y").unwrap().epoch;
+    lose(&mut site, &[4, 5]).await;
+    let lost = from(b"m", &[4, 5]);
+    let backup = site.at(6).salvage(&lost, None, PATIENCE).await.unwrap();
+    assert!(backup.pieces()[0].to_string().contains("as shard 2 had them after entry"));
+    let taken = site.at(3).restore(NEW, voters([3]), &lost, &backup, PATIENCE).await.unwrap_err();
+    assert!(taken.to_string().contains("destroy that member"), "{taken}");
+    restore(&site, &[1, 2, 6], &lost, &backup).await;
+    assert_eq!([site.has(6, b"z").await, site.has(1, b"a").await], [Some(true); 2]);
+    assert!(site.execute(6, NEW, id, b"y").await.unwrap());
+    assert!(site.at(6).find(b"y").unwrap().epoch > epoch);
+
+    site.stop(&[3]).await;
+    site.start(&[3, 4]).await;
+    for node in [3, 4] {
+        until_replaced(&site, node, RIGHT).await;
+        assert_eq!(site.at(node).find(b"y"), None);
+    }
+    site.stop(&[3]).await;
+    site.start(&[3]).await;
+    until_replaced(&site, 3, RIGHT).await;
+    site.host(3).destroy(RIGHT).await.unwrap();
+    site.shift(1, NEW, 6, 3).await;
+    assert_eq!(site.has(3, b"y").await, Some(true));
+}
+
+/// The backup is from before the split, so it names the shard that still has the lower keys.
+#[tokio::test(start_paused = true)]
+async fn backup_is_cut_to_the_lost_keys_and_replaces_no_live_shard() {
+    let mut site = Site::with_two_shards(Program::Plain, 6).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    let (upper, lost) = (GroupId(3), from(b"t", &[4, 5]));
+    site.split(1, RIGHT, b"t", upper).await;
+    site.shift(3, upper, 1, 4).await;
+    site.shift(3, upper, 2, 5).await;
+    lose(&mut site, &[4, 5]).await;
+    restore(&site, &[6], &lost, &backup).await;
+    assert_eq!([site.has(6, b"z").await, site.has(6, b"t").await], [Some(true), Some(false)]);
+    until_replaced(&site, 3, upper).await;
+    site.stop(&[1, 2, 3]).await;
+    site.start(&[1, 2, 3]).await;
+    Site::let_time_pass().await;
+    assert_eq!(site.has(1, b"m").await, Some(true));
+    let cut = site.at(6).backup(&KeyRange::single(b"z"), None, PATIENCE).await.unwrap();
+    assert_eq!(cut.pieces()[0].shard.keys.start, b"t");
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_that_may_have_an_owner_are_refused() {
+    let mut site = apart(Program::Plain).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    let refusal = async |site: &Site, lost| {
+        site.at(6).restore(NEW, voters([6]), &lost, &backup, PATIENCE).await.unwrap_err()
+    };
+    assert!(matches!(refusal(&site, from(b"m", &[])).await, ShardError::Owned(RIGHT, _)));
+    // Its quorum could elect a leader at any moment.
+    site.drop_messages(|it| it.group == RIGHT);
+    assert!(matches!(refusal(&site, from(b"m", &[])).await, ShardError::Owned(RIGHT, _)));
+    assert!(matches!(refusal(&site, from(b"m", &[4, 5])).await, ShardError::Host(NodeId(4), _)));
+    lose(&mut site, &[4, 5]).await;
+    assert!(matches!(refusal(&site, from(b"m", &[4])).await, ShardError::Host(NodeId(5), _)));
+    assert!(matches!(refusal(&site, from(b"c", &[4, 5])).await, ShardError::Owned(LEFT, _)));
+    let cut = refusal(&site, from(b"t", &[4, 5])).await;
+    assert!(cut.to_string().contains("from its first one on"), "{cut}");
+    assert!(site.host(3).group(RIGHT).is_some() && site.host(6).groups().is_empty());
+}
+
+/// Host 3 has the entries, and has not learned that they are committed.
+#[tokio::test(start_paused = true)]
+async fn salvage_applies_the_split_and_the_writes_in_the_log_of_a_survivor() {
+    let mut site = Site::with_two_shards(Program::Plain, 4).await;
+    lead_at_1(&site).await;
+    site.put(1, b"k").await;
+    // Reads still succeed, and no entry is committed any more.
+    site.drop_messages(|it| {
+        let has_entries =
+            matches!(it.body(), Body::AppendEntries(append) if !append.entries().is_empty());
+        it.to == NodeId(2) && has_entries || it.from == NodeId(3)
+    });
+    let (shards, short) = (site.at(1), LONG / 100);
+    shards.split(LEFT, b"f", Some(GroupId(3)), short).await.unwrap_err();
+    let command = raft_server_node::typed::encode(&b"b".as_slice()).unwrap();
+    shards.propose(LEFT, KeyRange::single(b"b"), &command, short).await.unwrap_err();
+    lose(&mut site, &[1, 2]).await;
+    site.drop_messages(|_| false);
+    let lost = from(b"", &[1, 2]);
+    let backup = site.at(4).salvage(&lost, None, PATIENCE).await.unwrap();
+    assert!(backup.pieces().iter().map(|it| it.shard.group.get()).eq([1, 3, 2]), "{backup:?}");
+    for group in [LEFT, RIGHT] {
+        site.host(3).destroy(group).await.unwrap();
+    }
+    restore(&site, &[3, 4], &lost, &backup).await;
+    for word in [b"a", b"b", b"k", b"z"] {
+        assert_eq!(site.has(3, word).await, Some(true));
+    }
+}
+
+/// The merge may have completed on the lost hosts, so the source must not serve again by itself.
+#[tokio::test(start_paused = true)]
+async fn frozen_source_is_recovered_together_with_its_lost_target() {
+    let site = Site::with_two_shards(Program::Plain, 4).await;
+    lead_at_1(&site).await;
+    site.drop_messages(|it| it.group == LEFT && it.from == NodeId(3));
+    let shards = site.at(1);
+    tokio::spawn(async move { shards.merge(LEFT, b"m", PATIENCE).await });
+    until_activity(&site, 3, b"z", Activity::Frozen(LEFT)).await;
+    for node in [1, 2] {
+        site.host(node).destroy(LEFT).await.unwrap();
+    }
+    for keys in [KeyRange::new(b"", b"m"), KeyRange { start: b"m".into(), end: None }] {
+        let half = site.at(4).salvage(&LostRange::confirm_stopped(keys, []), None, PATIENCE).await;
+        assert!(half.as_ref().unwrap_err().to_string().contains("both shards at once"), "{half:?}");
+    }
+    let backup = site.at(4).salvage(&from(b"", &[]), None, PATIENCE).await.unwrap();
+    restore(&site, &[4], &from(b"", &[]), &backup).await;
+    assert_eq!([site.has(4, b"a").await, site.has(4, b"z").await], [Some(true); 2]);
+    for node in 1..=3 {
+        until_replaced(&site, node, RIGHT).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn live_target_ends_its_merge_with_a_lost_source() {
+    let site = Site::with_two_shards(Program::Plain, 4).await;
+    lead_at_1(&site).await;
+    site.drop_messages(|it| it.group == RIGHT && it.to == NodeId(3));
+    let shards = site.at(1);
+    tokio::spawn(async move { shards.merge(LEFT, b"m", PATIENCE).await });
+    until_activity(&site, 2, b"z", Activity::Frozen(LEFT)).await;
+    for node in [1, 3] {
+        site.host(node).destroy(RIGHT).await.unwrap();
+    }
+    let backup = site.at(4).salvage(&from(b"m", &[]), None, PATIENCE).await.unwrap();
+    restore(&site, &[4], &from(b"m", &[]), &backup).await;
+    assert_eq!(site.has(4, b"z").await, Some(true));
+    let target = site.at(1).describe(LEFT, PATIENCE).await.unwrap();
+    assert_eq!((target.activity(), target.keys), (None, KeyRange::new(b"", b"m")));
+    until_replaced(&site, 2, RIGHT).await;
+}
+
+/// The shard that was created in place of a lost one has the lower epoch, and the later data.
+#[tokio::test(start_paused = true)]
+async fn survivors_of_unrelated_shards_are_not_compared() {
+    let mut site = apart(Program::Plain).await;
+    lose(&mut site, &[4, 5]).await;
+    site.host(3).destroy(RIGHT).await.unwrap();
+    Site::let_time_pass().await;
+    site.found(GroupId(3), KeyRange { start: b"m".into(), end: None }, &[3, 6]).await;
+    site.start(&[4]).await;
+    lose(&mut site, &[6]).await;
+    let refused = site.at(1).salvage(&from(b"m", &[5, 6]), None, PATIENCE).await.unwrap_err();
+    assert!(refused.to_string().contains("may be unrelated"), "{refused}");
+    lose(&mut site, &[4]).await;
+    let backup = site.at(1).salvage(&from(b"m", &[4, 5, 6]), None, PATIENCE).await.unwrap();
+    assert_eq!(backup.pieces()[0].shard.group, GroupId(3));
+}
