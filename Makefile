@@ -262,8 +262,9 @@ etcd-suites: server ## Run etcd's own end-to-end tests with raft-server in etcd'
 kubernetes: server ## Run the control plane of Kubernetes on three nodes; kill the leader under load
 	@scripts/etcd/kubernetes.py "$(SERVER)"
 
-patroni: server ## Run Patroni and PostgreSQL on three nodes; kill the leader, then the primary
+patroni: server ## Run Patroni and PostgreSQL on three nodes; kill the leader, then the primary; lose each of two sites beside a witness
 	@scripts/etcd/patroni.py "$(SERVER)"
+	@scripts/etcd/patroni_sites.py "$(SERVER)"
 
 alerts: server ## Provoke a fault for each alert rule, with Prometheus and six nodes; needs root
 	@scripts/operations/alerts.py "$(SERVER)"

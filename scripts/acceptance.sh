@@ -33,7 +33,7 @@ all_trials=(
 # Each limit leaves time for the installations and builds of a first run on two cores. Those of swarm and
 # mutants-listed, which only compute, also leave time for a slow or busy machine.
 declare -A minutes_max=(
-    [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=15 [etcd-deployments]=9 [etcd-live-move]=6
+    [kubernetes]=6 [patroni]=9 [etcd-compare]=10 [etcd-migration]=15 [etcd-deployments]=9 [etcd-live-move]=6
     [etcd-clients]=12 [etcd-go]=15 [chaos]=18 [swarm]=60 [incidents]=5 [runbooks]=14 [mutants-listed]=90 [alerts]=15
     [etcd-robustness]=12 [etcd-suites]=45 [witnesses]=8 [narrow-link]=5
 )

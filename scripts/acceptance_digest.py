@@ -45,7 +45,7 @@ def with_machines(paths: str, variables: str = "", packages: str = "") -> Inputs
 MANIFESTS = "*/Cargo.toml"
 TRIALS = {
     "kubernetes": with_etcd("", "KUBERNETES_BIN"),
-    "patroni": with_etcd("scripts/etcd/patroni.py", "POSTGRESQL_BIN"),
+    "patroni": with_etcd("scripts/etcd/patroni*", "POSTGRESQL_BIN"),
     "etcd-compare": with_etcd("scripts/etcd/compare*", "PARTS REQUESTS SEED EXTRA_WRITE"),
     "etcd-migration": with_etcd("", "TESTS SEED"),
     "etcd-deployments": with_etcd("", "KUBERNETES_BIN"),
@@ -74,7 +74,7 @@ EVERY_TRIAL = Inputs(
 )
 # No other script uses these, so only a trial that names the same pattern depends on them.
 PRIVATE_PATHS = (
-    "scripts/etcd/patroni.py", "scripts/etcd/compare*", "scripts/etcd/clients*", "scripts/etcd/suites*",
+    "scripts/etcd/patroni*", "scripts/etcd/compare*", "scripts/etcd/clients*", "scripts/etcd/suites*",
     "scripts/operations/incidents.py", "scripts/operations/runbooks.py", "scripts/operations/alerts.py",
 )
 # The content of these programs counts, not their path.

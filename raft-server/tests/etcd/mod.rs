@@ -32,3 +32,4 @@ mod slow_clients;
 mod traces;
 mod unread;
 mod voters;
+mod witnesses;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::{Args, FromArgMatches};
 use raft_server_daemon::member_directory::ETCD_DATABASE;
 use raft_server_operations::config::{self, Config, Settings, Warning};
+use raft_server_operations::data::node_record::NodeRecord;
 use raft_server_operations::process::exit::{Cause, Exit, Failure};
 use raft_server_operations::process::supervisor::Readiness;
 use raft_server_operations::terminal::stderr::note;
@@ -16,7 +17,7 @@ use super::directory::{Directory, DirectoryFlags, Prepared};
 use super::given::Given;
 use super::place::{Initial, Place};
 use super::translate::{Translated, translate};
-use super::{copies, joining, reference, removal, yaml};
+use super::{copies, joining, reference, removal, witness, yaml};
 use crate::output::print_text;
 
 /// The name by which log filters select this file.
@@ -79,12 +80,18 @@ fn with_other_sources(mut given: Given) -> Result<Given, String> {
 fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure> {
     let settings = translated.settings.settings().map_err(invalid)?.or(of_native_variables()?);
     let (initial, mut notes) = (&translated.initial, translated.notes.clone());
-    let configure = |place| configure(place, initial, &settings, flags);
+    let configure =
+        |place, record: Option<&NodeRecord>| configure(place, record, initial, &settings, flags);
     let path = translated.data_dir.as_path();
     let mut directory = Directory { path, initial, flags, settings: &settings, notes: &mut notes };
-    let prepared = joining::while_starting(|| directory.prepare(|place| Ok(configure(place)?.0)));
-    let place = prepared.and_then(|prepared| place(prepared, initial, &settings));
-    let (config, warnings) = place.and_then(configure).inspect_err(|_| {
+    let prepared =
+        joining::while_starting(|| directory.prepare(|place| Ok(configure(place, None)?.0)));
+    let configured = prepared.and_then(|prepared| {
+        let record =
+            if let Prepared::Node(record) = &prepared { Some(record.clone()) } else { None };
+        configure(place(prepared, initial, &settings)?, record.as_deref())
+    });
+    let (config, warnings) = configured.inspect_err(|_| {
         // The log has not begun, and the next start would not say where the earlier data is.
         notes.iter().skip(translated.notes.len()).for_each(note);
     })?;
@@ -117,6 +124,7 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
 
 fn configure(
     place: Place,
+    record: Option<&NodeRecord>,
     initial: &Initial,
     settings: &Settings,
     flags: &DirectoryFlags,
@@ -126,6 +134,7 @@ fn configure(
         initial.listed().is_ok_and(|it| Place::first(&it, &initial.token).cluster == place.cluster);
     let defaults = Settings {
         majority_bootstrap: Some(true),
+        witnesses: Some(witness::ids(&place, initial, record)),
         cluster_token: has_token.then(|| initial.token.clone()),
         ..Settings::default()
     };

@@ -20,7 +20,7 @@ use raft_server_program::recover::continue_alone;
 use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
 use super::place::{Initial, Place, address_of};
-use super::{copies, election, joining};
+use super::{copies, election, joining, witness};
 
 /// The time limit for the stores to close, before the node opens them.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
@@ -86,6 +86,14 @@ impl Directory<'_> {
         // Dropped after the stores are closed.
         let _kept = KeptOwner::of(self.path);
         let record = self.record()?;
+        if witness::check(
+            self.path,
+            record.as_ref(),
+            (self.initial, self.flags.is_forced),
+            self.settings,
+        )? {
+            return Ok(record.map_or(Prepared::Empty, |record| Prepared::Node(Box::new(record))));
+        }
         if let Some(record) = &record {
             copies::check_snap(self.path, record)?;
             self.unmark_new_restore(record)?;
@@ -329,6 +337,10 @@ impl Directory<'_> {
             member.tail.len(),
             config.members.len()
         ));
+        if !self.initial.witnesses.is_empty() {
+            self.notes
+                .push(format!("the cluster begins without its witness. {}", witness::ADDITION));
+        }
         // The mark follows the import, so that it never lacks its node.
         self.record()?.map_or(Ok(None), |record| self.keeps(&record, found).map(|_| None))
     }

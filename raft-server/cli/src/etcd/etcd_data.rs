@@ -325,7 +325,10 @@ fn founders(
     is_forced: bool,
 ) -> Result<Listed, String> {
     let (own, mut others): (Vec<_>, Vec<_>) = members.iter().partition(|it| it.id == own_id);
-    others.retain(|it| !is_forced && !it.is_learner);
+    // A restore lists the witness of its flags. A cluster that begins with data adds that later.
+    let is_witness =
+        |it: &EtcdMember| it.peer_urls.iter().any(|url| super::witness::is_marked(url));
+    others.retain(|it| !is_forced && !it.is_learner && !is_witness(it));
     let own = own.first().copied().map(urls).transpose()?.unwrap_or_default();
     // A restore without flags names localhost, where no member that is added later would find this one.
     let is_unnamed = own.is_empty() || others.is_empty() && own.iter().all(Url::is_loopback);

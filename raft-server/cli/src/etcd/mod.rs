@@ -18,6 +18,7 @@ mod table;
 mod translate;
 mod translation;
 mod url;
+mod witness;
 mod yaml;
 
 pub(crate) use command::{EtcdArgs, run};

@@ -20,6 +20,8 @@ pub(super) struct Initial {
     pub(super) has_tls: bool,
     /// The items `NAME=URL`.
     pub(super) cluster: Option<Vec<String>>,
+    /// The peer addresses of the members whose URLs have the mark of a witness.
+    pub(super) witnesses: Vec<String>,
     pub(super) token: String,
     /// Whether it begins a cluster, or joins one.
     pub(super) is_new: bool,
@@ -44,6 +46,11 @@ pub(super) struct Place {
 }
 
 impl Initial {
+    /// Whether the flags make this member a witness.
+    pub(super) fn is_witness(&self) -> bool {
+        self.advertised.iter().any(|url| self.witnesses.contains(&url.address()))
+    }
+
     /// The names in `--initial-cluster`, by peer address. A start with data does not check that flag.
     pub(super) fn names_by_address(&self) -> BTreeMap<String, String> {
         let named = |item: &String| {
@@ -165,6 +172,7 @@ mod tests {
             advertised: vec![Url::parse("", own).unwrap()],
             has_tls: false,
             cluster: Some(cluster.split(',').map(str::to_owned).collect()),
+            witnesses: Vec::new(),
             token: token.to_owned(),
             is_new: true,
             discovery: None,

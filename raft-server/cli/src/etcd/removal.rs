@@ -43,7 +43,7 @@ async fn until_removed(node: &NodeHandle) {
 async fn log_confirmation(node: &NodeHandle) {
     // A member that was removed while it was down still finds a leader. After a read it knows of its removal.
     while node.leadership().leader.is_none()
-        || node.read_barrier(ReadConsistency::Linearizable).await.is_err()
+        || !node.is_witness() && node.read_barrier(ReadConsistency::Linearizable).await.is_err()
         || node.exclusion().is_some()
     {
         sleep(PAUSE).await;

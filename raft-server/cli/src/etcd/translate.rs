@@ -17,6 +17,7 @@ use super::place::Initial;
 use super::security::{self, Exposure};
 use super::translation::{Translation, span};
 use super::url::{Url, differ_only_in_tls, of_unix_socket};
+use super::witness;
 
 /// Scripts and tests wait for the words in parentheses.
 const METRICS_WITHOUT_CERTIFICATE: &str = "https:// in --listen-metrics-urls needs --cert-file and --key-file (in etcd's \
@@ -100,7 +101,13 @@ fn peer_urls(
         return Err(format!("--{LISTEN} has both http:// and https://: use one of the two"));
     }
     let scheme = if has_tls { "https" } else { "http" };
-    let texts = given.list(ADVERTISE).unwrap_or_else(|| vec![format!("{scheme}://localhost:2380")]);
+    let mut texts =
+        given.list(ADVERTISE).unwrap_or_else(|| vec![format!("{scheme}://localhost:2380")]);
+    // etcd takes its own default as no value, whatever the name is.
+    let mut cluster =
+        given.list("initial-cluster").filter(|it| *it != ["default=http://localhost:2380"]);
+    let witnesses =
+        witness::take_marks(&name, &mut texts, cluster.as_deref_mut().unwrap_or_default());
     let advertised = Url::parse_all(ADVERTISE, &texts)?;
     out.set("etcd_peer_url", ADVERTISE, advertised.iter().map(Url::to_dial).collect::<Vec<_>>());
 
@@ -124,14 +131,12 @@ fn peer_urls(
     };
     let discovery = ["discovery", "discovery-srv", "discovery-endpoints"];
     let discovery = discovery.map(|flag| given.text(flag).map(|_| flag));
-    // etcd takes its own default as no value, whatever the name is.
-    let cluster =
-        given.list("initial-cluster").filter(|it| *it != ["default=http://localhost:2380"]);
     let initial = Initial {
         name,
         advertised,
         has_tls,
         cluster,
+        witnesses,
         token: given.text("initial-cluster-token").unwrap_or_else(|| "etcd-cluster".to_owned()),
         is_new,
         discovery: discovery.into_iter().flatten().next(),

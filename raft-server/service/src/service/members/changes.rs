@@ -33,7 +33,8 @@ impl Members {
         caller: &Caller,
         request: MemberAddRequest,
     ) -> Result<MemberAddResponse, Error> {
-        let PeerUrls { mut urls, address: peer_address } = PeerUrls::new(&request.peer_ur_ls)?;
+        let PeerUrls { mut urls, address: peer_address, is_witness } =
+            PeerUrls::new(&request.peer_ur_ls)?;
         // As etcd does, but not in an update.
         urls.sort();
         self.upgrade.prepare_store().await?;
@@ -43,6 +44,7 @@ impl Members {
         let highest = read.membership.members().last().map(|node| node.get()).max(announced);
         let node = NodeId(highest.unwrap_or(0).saturating_add(1));
         let info = MemberInfo { peer_address, ..MemberInfo::default() };
+        let info = if is_witness { info.into_witness() } else { info };
         self.change_members(MembershipChange::AddLearner { node, info }, &read).await?;
         let awaits_promotion = !request.is_learner;
         let record =
@@ -74,9 +76,14 @@ impl Members {
         caller: &Caller,
         request: MemberUpdateRequest,
     ) -> Result<MembersResponse, Error> {
-        let PeerUrls { urls, address: peer_address } = PeerUrls::new(&request.peer_ur_ls)?;
+        let PeerUrls { urls, address: peer_address, is_witness } =
+            PeerUrls::new(&request.peer_ur_ls)?;
         let node = NodeId(request.id);
         let read = self.membership_to_change(caller).await?;
+        if is_witness && read.membership.contains(node) && !read.membership.is_witness(node) {
+            let reason = "a full member cannot become a witness: remove it, and add a witness";
+            return Err(Error::new(Code::FailedPrecondition, reason));
+        }
         self.check_unused(&read.membership, Some(node), &urls)?;
         let client_address =
             read.membership.nodes.get(&node).map(|info| info.admin_address().to_owned());

@@ -11,7 +11,7 @@ use raft_server_store::etcd_types::etcd::{Member, MemberListRequest, MembersResp
 use raft_server_store::etcd_types::{Error, store};
 use tokio::time::timeout;
 
-use self::peer_urls::have_address;
+use self::peer_urls::{WITNESS_MARK, have_address};
 use super::auth::caller::Caller;
 use super::layers::built_on;
 use super::write_path::WritePath;
@@ -86,7 +86,10 @@ impl Members {
             // The members of a cluster have the same scheme, as a rule.
             let own = self.config.options.peer_urls.first().and_then(|it| it.split_once("://"));
             let scheme = own.map_or("https", |(scheme, _)| scheme);
-            peer_urls = vec![format!("{scheme}://{}", info.peer_address)];
+            // A witness with a native port is configured by a file, and not by this URL.
+            let has_mark = info.is_witness() && info.admin_address().is_empty();
+            let mark = if has_mark { WITNESS_MARK } else { "" };
+            peer_urls = vec![format!("{scheme}://{mark}{}", info.peer_address)];
         }
         Member {
             id: node.get(),

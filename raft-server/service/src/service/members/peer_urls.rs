@@ -3,6 +3,8 @@
 
 use raft_server_store::etcd_types::Error;
 
+/// Precedes the host in the URL of a witness. etcd's tools take it for the name of a user, and pass it on.
+pub(super) const WITNESS_MARK: &str = "witness@";
 /// The most URLs of a member.
 const URLS_MAX: usize = 16;
 /// The longest host name of DNS, and a port.
@@ -15,6 +17,8 @@ pub(super) struct PeerUrls {
     pub(super) urls: Vec<String>,
     /// `HOST:PORT` of the first one.
     pub(super) address: String,
+    /// Whether one has the [mark](WITNESS_MARK).
+    pub(super) is_witness: bool,
 }
 
 impl PeerUrls {
@@ -23,7 +27,8 @@ impl PeerUrls {
         let are_valid = urls.len() <= URLS_MAX && urls.iter().all(|url| address_of(url).is_some());
         let address = urls.first().and_then(|url| address_of(url)).filter(|_| are_valid);
         let address = address.ok_or(Error::INVALID_MEMBER_URLS)?.to_owned();
-        Ok(Self { urls, address })
+        let is_witness = urls.iter().any(|url| url.contains(WITNESS_MARK));
+        Ok(Self { urls, address, is_witness })
     }
 }
 
@@ -35,6 +40,7 @@ pub(super) fn have_address(urls: &[String], address: &str) -> bool {
 /// `HOST:PORT`, if the URL is valid.
 pub(super) fn address_of(url: &str) -> Option<&str> {
     let address = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
+    let address = address.strip_prefix(WITNESS_MARK).unwrap_or(address);
     let (host, port) = address.rsplit_once(':')?;
     let is_name =
         !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c));
