@@ -7,9 +7,11 @@ use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StorageFailure};
 use raft_core::{GroupId, LogId, LogIndex, NodeId};
 use raft_server_groups::shards::{
-    KeyRange, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
+    KeyRange, ManagedEngine, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
 };
+use raft_server_node::typed::{EncodingError, Upgrade, Versioned};
 
+use super::engines::{LaterLists, Lists};
 use super::ledger::{Ledger, ONE_OWNER};
 use crate::simulation::{Machine, SIMULATED_FAULT};
 
@@ -73,11 +75,24 @@ impl ShardEngine for CheckedEngine {
     }
 }
 
+impl ManagedEngine for CheckedEngine {
+    const VERSION_MAX: u32 = 2;
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        Upgrade::<Lists, LaterLists>::check(version, command)
+    }
+
+    fn capture_empty(_: u32) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        Err(StorageFailure::of("the world drops no shard"))
+    }
+}
+
 impl ShardMachine for CheckedMachine {
     fn execute(&mut self, id: LogId, command: &Bytes, shard: &Shard) -> Result<Bytes, ApplyError> {
         let output = self.0.execute(id, command, shard)?;
         let EngineUser { node, ledger, .. } = &*self.1;
         let key = ledger.on_executed((*node, shard.group), shard.epoch, &output);
+        ledger.on_token(&output, shard.fencing_token(id));
         if !shard.keys.contains(&[key]) {
             ledger.shared.violate(ONE_OWNER, &format!("{shard:?} writes to key {key}"));
         }
@@ -125,5 +140,22 @@ impl ShardMachine for CheckedMachine {
 
     fn capture(&mut self, keys: &KeyRange) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
         self.0.capture(keys)
+    }
+
+    fn state_version(&self) -> u32 {
+        self.0.state_version()
+    }
+
+    fn upgrade(&mut self) -> Result<(), StorageFailure> {
+        self.1.ledger.count("upgraded members of shards");
+        self.0.upgrade()
+    }
+
+    fn keep_output(&mut self, index: LogIndex, output: &[u8]) {
+        self.0.keep_output(index, output);
+    }
+
+    fn kept_output(&mut self, index: LogIndex) -> Option<Bytes> {
+        self.0.kept_output(index)
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_core::{Identity, NodeId, ReadConsistency, RoleKind};
 use raft_server_groups::shards::{KeyRange, ShardError};
 use raft_server_node::typed::{CommandId, decode, encode};
-use raft_server_node::{Consistency, NodeHandle};
+use raft_server_node::{CommandError, Consistency, NodeHandle};
 use tokio::time::{sleep, timeout};
 
 use super::engines::{Appended, KEYS};
@@ -98,6 +98,14 @@ pub(super) async fn append(world: &World, node: NodeId, (key, route): (u8, u8)) 
         Err(seen) => seen,
     };
     history.end(id, seen, shared.elapsed());
+    if let Seen::Done(place) = seen {
+        ledger
+            .state()
+            .acknowledged
+            .entry(key)
+            .and_modify(|it| *it = place.max(*it))
+            .or_insert(place);
+    }
     matches!(seen, Seen::Done(_)).then(|| ledger.count("writes"))
 }
 
@@ -148,8 +156,8 @@ async fn propose(
     key: u8,
     command: Bytes,
 ) -> Result<Bytes, Seen> {
-    if world.setup.deployment == Deployment::Service {
-        return execute(world, member.clone(), &command).await.ok_or(Seen::Unknown);
+    if world.setup.deployment == Deployment::Service || world.setup.is_managed {
+        return execute(world, member.clone(), key, &command).await.ok_or(Seen::Unknown);
     }
     let (identity, time_max) = (member.identity(), world.setup.response_time_max());
     let proposed = async {
@@ -168,8 +176,11 @@ async fn propose(
 }
 
 /// Repeats a command in its session at other members. The history shows it if that takes effect twice.
-async fn execute(world: &World, mut member: NodeHandle, command: &Bytes) -> Option<Bytes> {
-    let (idle, time_max) = (world.state().idle_sessions.pop(), world.setup.response_time_max());
+async fn execute(world: &World, mut member: NodeHandle, key: u8, command: &Bytes) -> Option<Bytes> {
+    // The keys of a service share their sessions.
+    let route = if world.setup.is_managed { key } else { 0 };
+    let idle = world.state().idle_sessions.entry(route).or_default().pop();
+    let (time_max, first) = (world.setup.response_time_max(), member.identity().group);
     let mut id = match idle {
         Some(id) => id,
         None => {
@@ -179,15 +190,59 @@ async fn execute(world: &World, mut member: NodeHandle, command: &Bytes) -> Opti
     };
     id.serial += 1;
     for attempt in 0..SESSION_ATTEMPTS {
-        if let Ok(Ok(output)) = timeout(time_max, member.execute(Some(id), command)).await {
-            world.state().idle_sessions.push(id);
-            world.count(if attempt == 0 { "commands in sessions" } else { "repeated commands" });
-            return Some(output);
+        match timeout(time_max, execute_at(world, &member, key, id, command)).await {
+            // Some answers of shards are lost on the way to their client, which asks again much later.
+            Ok(Ok(_))
+                if world.setup.deployment == Deployment::Shards
+                    && attempt == 0
+                    && world.state().has_load
+                    && world.shared.one_in(10) =>
+            {
+                sleep(world.shared.millis(1..2_000)).await;
+            }
+            Ok(Ok(output)) => {
+                world.state().idle_sessions.entry(route).or_default().push(id);
+                world.count(if attempt == 0 {
+                    "commands in sessions"
+                } else {
+                    "repeated commands"
+                });
+                if member.identity().group != first {
+                    world.count("commands repeated at another shard");
+                }
+                return Some(output);
+            }
+            Ok(Err(ShardError::Command(CommandError::OutputNotKept))) => {
+                world
+                    .shared
+                    .violate("a repeated command gets its output", &format!("{id:?} does not"));
+            }
+            Ok(Err(_)) | Err(_) => {}
         }
         sleep(world.shared.millis(1..200)).await;
-        member = world.member(choose_node(world, 0), 0).unwrap_or(member);
+        member = world.member(choose_node(world, route), route).unwrap_or(member);
     }
     None
+}
+
+async fn execute_at(
+    world: &World,
+    member: &NodeHandle,
+    key: u8,
+    id: CommandId<'_>,
+    command: &Bytes,
+) -> Result<Bytes, ShardError> {
+    let (identity, time_max) = (member.identity(), world.setup.response_time_max());
+    match world.shards(identity.node) {
+        Some(shards) => {
+            shards.execute(identity.group, KeyRange::single(&[key]), id, command, time_max).await
+        }
+        // The process of this member has ended, and a bare command is none of a shard.
+        None if world.setup.deployment == Deployment::Shards => {
+            Err(ShardError::NotHere(identity.group))
+        }
+        None => Ok(member.execute(Some(id), command).await?),
+    }
 }
 
 pub(super) fn any_key(world: &World) -> u8 {

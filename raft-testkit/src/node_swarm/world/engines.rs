@@ -1,6 +1,6 @@
 //! The data of the runs: a list of numbers for each key, in memory or in one engine for all shards of a host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -17,6 +17,10 @@ pub(super) const KEYS: u8 = 8;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Lists(BTreeMap<u8, Vec<u64>>);
+
+/// The next version of the lists. Its snapshots differ, and its commands do the same.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct LaterLists(bool, Lists);
 
 /// The place of a number in its list, from 1.
 #[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,12 +44,17 @@ struct Disk {
 struct Contents {
     lists: Lists,
     shards: BTreeMap<GroupId, StoredShard>,
+    /// The shards that have switched to the later version.
+    upgraded: BTreeSet<GroupId>,
+    outputs: BTreeMap<(GroupId, LogIndex), Bytes>,
 }
 
 struct SharedMachine {
     engine: SharedEngine,
     group: GroupId,
     staged: Lists,
+    staged_outputs: BTreeMap<(GroupId, LogIndex), Bytes>,
+    is_upgraded: bool,
 }
 
 impl TypedMachine for Lists {
@@ -73,6 +82,38 @@ impl MemoryShard for Lists {
 
     fn append(&mut self, next: Self) {
         self.0.extend(next.0);
+    }
+}
+
+impl TypedMachine for LaterLists {
+    const STATE_VERSION: u32 = 2;
+    type Command = (u8, u64, String);
+    type Output = Appended;
+    type Query = u8;
+    type Answer = Vec<u64>;
+
+    fn execute(&mut self, command: Self::Command) -> Appended {
+        self.1.execute(command)
+    }
+
+    fn answer(&self, key: u8) -> Vec<u64> {
+        self.1.answer(key)
+    }
+}
+
+impl MemoryShard for LaterLists {
+    fn split_off(&mut self, at: &[u8]) -> Self {
+        self.1.split_off(at).into()
+    }
+
+    fn append(&mut self, next: Self) {
+        self.1.append(next.1);
+    }
+}
+
+impl From<Lists> for LaterLists {
+    fn from(lists: Lists) -> Self {
+        Self(true, lists)
     }
 }
 
@@ -109,13 +150,16 @@ impl ShardEngine for SharedEngine {
     }
 
     fn open(&self, group: GroupId) -> Result<Box<dyn ShardMachine>, StorageFailure> {
-        Ok(Box::new(SharedMachine { engine: self.clone(), group, staged: Lists::default() }))
+        let is_upgraded = self.disk().written.upgraded.contains(&group);
+        let (engine, (staged, staged_outputs)) = (self.clone(), Default::default());
+        Ok(Box::new(SharedMachine { engine, group, staged, staged_outputs, is_upgraded }))
     }
 
     fn remove(&self, group: GroupId, keys: Option<&KeyRange>) -> Result<(), StorageFailure> {
         self.sync_after(|it| {
             it.lists.0.retain(|&key, _| keys.is_none_or(|keys| !keys.contains(&[key])));
             it.shards.remove(&group);
+            it.upgraded.remove(&group);
         });
         Ok(())
     }
@@ -135,6 +179,7 @@ impl ShardMachine for SharedMachine {
     fn commit(&mut self, applied: LogIndex) -> Result<(), StorageFailure> {
         let written = &mut self.engine.disk().written;
         written.lists.0.append(&mut self.staged.0);
+        written.outputs.append(&mut self.staged_outputs);
         written.shards.entry(self.group).and_modify(|it| it.applied = applied);
         Ok(())
     }
@@ -150,7 +195,8 @@ impl ShardMachine for SharedMachine {
                 Transition::Split { child: other, .. } | Transition::Merge { source: other } => {
                     Some(other)
                 }
-                Transition::Restore { cleared, data, source, .. } => {
+                Transition::Restore { cleared, data, source, version } => {
+                    self.is_upgraded = version == LaterLists::STATE_VERSION;
                     self.staged =
                         decode(&data.read_to_end(usize::MAX)?).map_err(StorageFailure::of)?;
                     it.lists.0.retain(|&key, _| !cleared.contains(&[key]));
@@ -158,7 +204,12 @@ impl ShardMachine for SharedMachine {
                 }
             };
             it.lists.0.append(&mut self.staged.0);
-            it.shards.extend(other.into_iter().chain([(self.group, own)]));
+            self.staged_outputs.clear();
+            it.outputs.retain(|(group, _), _| *group != self.group);
+            for (group, stored) in other.into_iter().chain([(self.group, own)]) {
+                it.shards.insert(group, stored);
+                it.upgraded.extend(self.is_upgraded.then_some(group));
+            }
             Ok(())
         })
     }
@@ -167,5 +218,22 @@ impl ShardMachine for SharedMachine {
         let mut lists = self.engine.disk().written.lists.clone();
         lists.0.retain(|&key, _| keys.contains(&[key]));
         Ok(Box::new(encode(&lists).map_err(StorageFailure::of)?))
+    }
+
+    fn state_version(&self) -> u32 {
+        1 + u32::from(self.is_upgraded)
+    }
+
+    fn upgrade(&mut self) -> Result<(), StorageFailure> {
+        self.is_upgraded = true;
+        Ok(())
+    }
+
+    fn keep_output(&mut self, index: LogIndex, output: &[u8]) {
+        self.staged_outputs.insert((self.group, index), Bytes::copy_from_slice(output));
+    }
+
+    fn kept_output(&mut self, index: LogIndex) -> Option<Bytes> {
+        self.engine.disk().written.outputs.get(&(self.group, index)).cloned()
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use raft_core::{
     Effect, GroupId, Input, LogIndex, MembershipChange, Node, NodeId, RoleKind, SnapshotTaken,
 };
+use raft_server_groups::shards::FencingToken;
 use raft_server_node::NodeThread;
 use raft_server_node::typed::decode;
 use tokio::sync::Notify;
@@ -49,6 +50,10 @@ pub(super) struct LedgerState {
     transferring: BTreeSet<(NodeId, GroupId)>,
     /// For each key and place in its list: the number, and the epoch and the group that have appended it.
     appended: BTreeMap<(u8, u64), (u64, u64, GroupId)>,
+    /// The same for shards: the token of the command.
+    pub(super) tokens: BTreeMap<(u8, u64), FencingToken>,
+    /// The last place of each key that a client has been told.
+    pub(super) acknowledged: BTreeMap<u8, u64>,
     /// The commands of each member whose time has not passed yet.
     unpaid: BTreeMap<(NodeId, GroupId), u32>,
 }
@@ -110,6 +115,19 @@ impl Ledger {
             self.shared.violate(rule, &observed);
         }
         key
+    }
+
+    /// The member of a shard has returned this output for a command with this token.
+    pub(super) fn on_token(&self, output: &Bytes, token: FencingToken) {
+        let Appended { key, place, .. } = decode(output).expect("the outputs of lists decode");
+        let tokens = &mut self.state().tokens;
+        let known = *tokens.entry((key, place)).or_insert(token);
+        let before = tokens.get(&(key, place - 1));
+        if known != token || before >= Some(&token) {
+            let observed =
+                format!("place {place} of key {key} has {token:?} and {known:?}, after {before:?}");
+            self.shared.violate("the fencing tokens of a key rise", &observed);
+        }
     }
 
     pub(super) fn check_histories(&self) {

@@ -13,6 +13,7 @@ mod faults;
 mod founding;
 mod kinds;
 mod ledger;
+mod managed;
 mod orders;
 mod own_nodes;
 mod plan;

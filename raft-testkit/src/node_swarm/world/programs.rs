@@ -6,14 +6,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft_core::{Config, GroupId, Identity, Membership, NodeId};
-use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardEngine, Shards};
-use raft_server_groups::{GroupError, GroupHost, HostEvent, HostEvents, Recovery, Start};
-use raft_server_node::typed::{InMemory, Managed};
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardEngine, Shards, Upgrades};
+use raft_server_groups::{
+    GroupError, GroupHost, GroupMachine, HostEvent, HostEvents, Recovery, Start,
+};
+use raft_server_node::typed::{InMemory, Managed, Upgrade};
 use raft_server_node::{BoxError, NewCluster, Node};
 use tokio::time::timeout;
 
 use super::checked::{CheckedEngine, EngineUser};
-use super::engines::Lists;
+use super::engines::{LaterLists, Lists};
 use super::ledger::Member;
 use super::setup::{Deployment, RESERVE_BYTES};
 use super::state::World;
@@ -99,7 +101,8 @@ impl Program {
         }
         loop {
             let program = self.clone();
-            let recovery = host.recover(move |it: Identity| Ok(program.lists(it.group))).await;
+            let recovery =
+                host.recover_with(move |it: Identity| Ok(program.machine(it.group))).await;
             self.after(&host, recovery, true).await;
             let mut joins =
                 std::mem::take(&mut *reported.lock().unwrap_or_else(PoisonError::into_inner));
@@ -134,10 +137,17 @@ impl Program {
         }
         let engine: Box<dyn ShardEngine> = if world.setup.shares_engine {
             Box::new(engine)
+        } else if world.setup.is_managed {
+            Box::new(MemoryEngine::<Upgrade<Lists, LaterLists>>::new(&host))
         } else {
             Box::new(MemoryEngine::<Lists>::new(&host))
         };
-        let shards = Shards::open(&host, CheckedEngine(engine, Arc::clone(&user))).await?;
+        let engine = CheckedEngine(engine, Arc::clone(&user));
+        let shards = if world.setup.is_managed {
+            Shards::open_managed(&host, engine, Upgrades::OnCommand).await?
+        } else {
+            Shards::open(&host, engine).await?
+        };
         world.machines.place(node).process = Some(Process::Shards(host.clone(), shards.clone()));
         if let Some(founders) = self.founders() {
             shards.create(FIRST_SHARD, KeyRange::default(), founders).await?;
@@ -208,7 +218,7 @@ impl Program {
         if is_witness {
             host.create_witness(group, start).await.map(drop)
         } else {
-            host.create(group, start, self.lists(group)).await.map(drop)
+            host.create_with(group, start, self.machine(group)).await.map(drop)
         }
     }
 
@@ -254,6 +264,14 @@ impl Program {
         let (node, ledger) =
             (self.node, self.world.installation(self.node, |it| Arc::clone(&it.ledger)));
         self.world.machines.get(node).with(Member { ledger, node, group })
+    }
+
+    fn machine(&self, group: GroupId) -> GroupMachine {
+        if self.world.setup.is_managed {
+            GroupMachine::managed(Managed::new(self.lists(group)))
+        } else {
+            GroupMachine::plain(self.lists(group))
+        }
     }
 
     fn lists(&self, group: GroupId) -> Port<InMemory<Lists>> {

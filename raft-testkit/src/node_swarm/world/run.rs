@@ -7,9 +7,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::plan::WorldPlan;
+use super::setup::Deployment;
 use super::state::World;
 use super::statistics::WorldStatistics;
-use super::{aftermath, clients, faults, founding, orders, progress, truth};
+use super::{aftermath, clients, faults, founding, managed, orders, progress, truth};
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
 
@@ -63,6 +64,9 @@ async fn carry_out(world: &Arc<World>, plan: &WorldPlan) {
     }
     if plan.setup.has_leases {
         tokio::spawn(world.task(clients::read_at_deposed_leaders(Arc::clone(world))));
+    }
+    if plan.setup.is_managed && plan.setup.deployment == Deployment::Shards {
+        tokio::spawn(world.task(managed::operate_shards(Arc::clone(world))));
     }
     for node in world.machines.ids() {
         tokio::spawn(world.task(orders::maintain(Arc::clone(world), node)));

@@ -87,6 +87,9 @@ pub(super) struct Setup {
     pub(super) is_overloaded: bool,
     /// Whether the clients pause for long, so that groups sleep.
     pub(super) is_quiet: bool,
+    /// Whether the groups or shards of hosts have sessions. Shards are then also upgraded, located and backed up.
+    #[serde(default)]
+    pub(super) is_managed: bool,
 }
 
 impl Deployment {
@@ -104,7 +107,7 @@ impl Setup {
         let (pre_vote, check_quorum) = (!prng.one_in(10), !prng.one_in(10));
         let (has_hosts, is_overloaded) = (deployment.has_hosts(), prng.one_in(8));
         let has_files = prng.one_in(4);
-        Self {
+        let setup = Self {
             deployment,
             is_mild: false,
             voters,
@@ -128,7 +131,10 @@ impl Setup {
             has_narrow_links: prng.one_in(6),
             is_overloaded,
             is_quiet: !is_overloaded && prng.one_in(2),
-        }
+            is_managed: false,
+        };
+        // Without a draw of its own, so that each seed keeps its faults.
+        Self { is_managed: has_hosts && setup.election_millis.is_multiple_of(3), ..setup }
     }
 
     /// Three voters of shards with the default rules of elections.
@@ -148,6 +154,7 @@ impl Setup {
             has_narrow_links: false,
             is_overloaded: false,
             is_quiet: false,
+            is_managed: false,
             ..Self::draw(Deployment::Shards, prng)
         }
     }
@@ -214,6 +221,7 @@ impl Setup {
             (self.has_narrow_links, "narrow links"),
             (self.is_quiet, "pauses of the clients"),
             (self.is_overloaded, "overload"),
+            (self.is_managed, "sessions on hosts"),
         ];
         features.into_iter().filter_map(|(has, name)| has.then_some(name))
     }

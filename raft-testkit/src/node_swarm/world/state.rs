@@ -42,7 +42,8 @@ pub(super) struct State {
     pub(super) shelf: BTreeMap<NodeId, (Arc<Disk>, Installation)>,
     /// The machines that never return.
     pub(super) left: BTreeSet<NodeId>,
-    pub(super) idle_sessions: Vec<CommandId<'static>>,
+    /// By the key for which each was opened.
+    pub(super) idle_sessions: BTreeMap<u8, Vec<CommandId<'static>>>,
     pub(super) large_commands: u64,
     pub(super) has_load: bool,
     /// The machines that get none of it, and no question.
@@ -78,7 +79,7 @@ impl World {
             installations: BTreeMap::new(),
             shelf: BTreeMap::new(),
             left: BTreeSet::new(),
-            idle_sessions: Vec::new(),
+            idle_sessions: BTreeMap::new(),
             large_commands: 0,
             has_load: true,
             avoided: Vec::new(),
