@@ -24,6 +24,23 @@ fn links_lead_to_files_and_headings_that_exist() {
     report("links that lead nowhere", &violations);
 }
 
+#[test]
+fn table_of_features_names_tests_that_exist() {
+    let directory = root().join("docs/reference");
+    let page = std::fs::read_to_string(directory.join("features.md")).unwrap();
+    let named =
+        Vec::from_iter(page.lines().filter_map(|it| it.split_once("]: ")?.1.split_once(' ')));
+    let is_missing = |(file, test): &&(&str, &str)| {
+        let source = std::fs::read_to_string(directory.join(file)).unwrap_or_default();
+        !source.contains(&format!("fn {}(", test.trim_matches('"')))
+    };
+    assert_eq!(named.len(), page.matches("][").count());
+    report(
+        "missing tests",
+        &Vec::from_iter(named.iter().filter(is_missing).map(|it| it.1.to_owned())),
+    );
+}
+
 fn leads_somewhere(document: &Path, link: &str) -> bool {
     let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
     let target = if file.is_empty() {
