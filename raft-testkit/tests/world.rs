@@ -55,6 +55,13 @@ fn snapshot_of_a_paused_sender_does_not_keep_the_next_one_out() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// A new leader has an agreement to raise, and a member that it has to ask is silent.
+#[test]
+fn group_skips_no_review_while_an_agreement_is_due() {
+    let plan = WorldPlan::read(&mut &include_bytes!("due_agreement.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// An operator promotes the destination of a move, and the old member is then cut off for good.
 #[test]
 fn abort_of_a_move_ends_although_its_destination_is_needed() {

@@ -30,6 +30,8 @@ pub(super) struct Leading {
     pub(super) is_opening: bool,
     /// Whether an earlier leader has appended a membership without an identity: the cluster has run before.
     has_served: bool,
+    /// Whether an agreement is due. Time alone may then bring up a duty, such as a question to a silent member.
+    pub(super) has_due_agreement: bool,
     /// When it has last proposed a record.
     proposed_at: Option<Timestamp>,
 }
@@ -58,7 +60,8 @@ impl Leading {
         let is_explicit = own.is_strict && own.description.origin.is_some();
         let is_opening = !own.description.is_bound && (is_explicit || has_no_commands(core));
         let has_served = !own.is_strict && own.in_force.0 > core.log_base().index;
-        Self { term: core.term(), since: now, is_opening, has_served, proposed_at: None }
+        let (term, has_due_agreement) = (core.term(), false);
+        Self { term, since: now, is_opening, has_served, has_due_agreement, proposed_at: None }
     }
 
     /// Whether the record in force is one that this leader has proposed a moment ago, and is not committed.
@@ -69,11 +72,12 @@ impl Leading {
 
     pub(super) fn next_duty(&mut self, view: View<'_>) -> Option<Duty> {
         let View { core, own, now, .. } = view;
+        self.has_due_agreement = view.raised(false).next().is_some();
         if own
             .recorded
             .as_ref()
             .is_some_and(|it| it.is_established == own.description.is_established)
-            && view.raised(false).next().is_none()
+            && !self.has_due_agreement
         {
             let outdated = view.perhaps_upgraded();
             return (!outdated.is_empty()).then_some(Duty::Ask(outdated));

@@ -213,7 +213,8 @@ impl Life {
 
     /// Whether appends and their responses leave it nothing to do at once.
     pub(crate) fn is_calm(&self) -> bool {
-        self.listens_until.is_none() && !self.is_excluded() && !self.is_opening()
+        let agrees = self.leading.as_ref().is_some_and(|it| it.has_due_agreement);
+        self.listens_until.is_none() && !self.is_excluded() && !self.is_opening() && !agrees
     }
 
     /// Prefetches what each step reads.
