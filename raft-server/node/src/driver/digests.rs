@@ -91,8 +91,8 @@ impl DigestComparison {
         for (from, Digests { leader_applied, digests }) in arrivals.peer_digests.drain(..) {
             match leader_applied {
                 None if leads && self.shared.membership.known().membership.contains(from) => {
-                    let digests = self.compare(from, &digests);
-                    send(from, Digests { leader_applied: Some(complete_to), digests });
+                    let leader_applied = Some(covered(&digests, complete_to));
+                    send(from, Digests { leader_applied, digests: self.compare(from, &digests) });
                 }
                 Some(applied) if Some(from) == self.leader => {
                     self.compare(from, &digests);
@@ -234,5 +234,21 @@ impl DigestComparison {
             }
             is_new
         });
+    }
+}
+
+/// How far a response reaches. The follower may have further digests by the time it arrives, and must not take those for compared.
+fn covered(request: &[(LogIndex, StateDigest)], complete_to: LogIndex) -> LogIndex {
+    request.iter().map(|it| it.0).max().unwrap_or_default().min(complete_to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn response_covers_no_more_than_its_request() {
+        let request = [1, 4].map(|index| (LogIndex(index), StateDigest { version: 1, value: 0 }));
+        assert_eq!([3, 6].map(|applied| covered(&request, LogIndex(applied)).get()), [3, 4]);
     }
 }

@@ -63,7 +63,7 @@ pub(crate) struct Search {
 /// Digests of the sender's state, ascending by index. A follower sends them, and its leader responds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Digests {
-    /// In a response: how far the leader has applied and computed. It has no other digests for the request up to there.
+    /// In a response: an index that the leader has applied and computed. It has no other digests for the request up to there.
     pub(crate) leader_applied: Option<LogIndex>,
     pub(crate) digests: Vec<(LogIndex, StateDigest)>,
 }
