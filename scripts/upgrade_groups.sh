@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds two programs with the crates of the last release and with those of this checkout, and runs their upgrades: the
-# trial in bench/groups/examples/upgrade, and the sharded example.
+# Builds the trial in bench/groups/examples/upgrade with the crates of the last release and with those of this checkout,
+# and runs its upgrades.
 set -euo pipefail
 
 target_dir="$1"
@@ -11,9 +11,8 @@ released="$target_dir/upgrade-groups/$commit"
 # build WORKSPACE NAME
 build() {
     "${CARGO:-cargo}" build --manifest-path "$1/Cargo.toml" --target-dir "$target_dir" \
-        -p bench-groups -p sharded-example -p same-features --example upgrade --bin sharded-example
+        -p bench-groups -p same-features --example upgrade
     cp "$target_dir/debug/examples/upgrade" "$released/groups-$2"
-    cp "$target_dir/debug/sharded-example" "$released/shards-$2"
 }
 
 if [ "$(git show "$commit:Cargo.toml" | grep -m 1 '^version')" = "$(grep -m 1 '^version' Cargo.toml)" ]; then
@@ -26,4 +25,3 @@ cp -r bench/groups/examples "$released/bench/groups"
 build "$released" released
 build . current
 "$released/groups-current" "$released/groups-released"
-"$released/shards-current" upgrade-trial "$released/shards-released" "$released/shards-current"

@@ -1,13 +1,13 @@
 //! Groups with sessions and rolling upgrades.
 
-use raft_core::GroupId;
+use raft_core::{GroupId, MembershipChange, NodeId, Priority};
 use raft_server_groups::{GroupHost, GroupMachine, Start};
 use raft_server_node::NewCluster;
 use raft_server_node::typed::{CommandId, InMemory, Managed, Upgrade, encode};
 use raft_transport_mem::Hub;
 
 use crate::cluster::{PATIENCE, member, three_hosts, until, voters};
-use crate::shards::world::{LaterWords, Words};
+use crate::shards::world::{DIVERGING, LaterWords, Words};
 
 fn first() -> GroupMachine {
     GroupMachine::managed(Managed::new(InMemory(Words::default())))
@@ -59,4 +59,20 @@ async fn group_keeps_its_sessions_through_a_rolling_upgrade() {
     let leader = hosts.iter().find(|it| it.identity_of(GroupId(2)).node == leader).unwrap();
     member(leader, 2).upgrade(PATIENCE).await.unwrap();
     until("group 2 switches", || has_version(2, 2)).await;
+}
+
+#[tokio::test]
+async fn group_that_diverges_reports_it() {
+    let hosts = three_hosts(&Hub::new(), |it| it).await;
+    for host in &hosts {
+        host.create_with(GroupId(1), Start::create(NewCluster::empty(voters(1..=3))), first())
+            .await
+            .unwrap();
+    }
+    let member = member(&hosts[0], 1);
+    let session = member.open_session_within("web", PATIENCE).await.unwrap();
+    execute(&hosts[0], 1, CommandId { owner: "web", session, serial: 1 }, DIVERGING).await;
+    let change = MembershipChange::SetPriority { node: NodeId(1), priority: Priority(200) };
+    member.change_membership_within(change, None, PATIENCE).await.unwrap();
+    until("it is reported", || !member.divergences().borrow().is_empty()).await;
 }

@@ -1,5 +1,8 @@
 //! The groups of a host take turns at captures, and keep no snapshot that they do not need.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,10 +12,11 @@ use raft_core::ports::{
 };
 use raft_core::{GroupId, LogId, LogIndex, NodeId};
 use raft_server_groups::{GroupHost, HostLimits, Start};
-use raft_storage::{MemSnapshotStores, SnapshotStores};
+use raft_storage::file_set::CapturedFiles;
+use raft_storage::{FileSnapshotStores, MemSnapshotStores, SnapshotStores, new_identity};
 use raft_transport_mem::Hub;
 
-use crate::cluster::{PATIENCE, builder, member, read, until, voters, write};
+use crate::cluster::{CLUSTER, PATIENCE, builder, member, read, until, voters, write};
 use crate::machine::{Gate, Text};
 
 /// A text whose captures pass a gate, and which may report its flushes as durable.
@@ -21,6 +25,8 @@ struct Stored {
     text: Text,
     captures: Gate,
     durable: Option<LogIndex>,
+    /// Its capture is the files in this directory.
+    files: Option<PathBuf>,
 }
 
 impl StateMachine for Stored {
@@ -47,7 +53,10 @@ impl StateMachine for Stored {
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
         self.captures.pass();
-        self.text.capture()
+        match self.files.take() {
+            Some(files) => Ok(Box::new(CapturedFiles::new(files, b"", |_| true).unwrap())),
+            None => self.text.capture(),
+        }
     }
 
     fn restore(
@@ -155,4 +164,27 @@ async fn sleeping_leader_compacts_the_entries_that_a_stream_releases() {
     let held_bytes = host.status().log_live_bytes;
     drop(stream);
     until("it compacts", || host.status().log_live_bytes + 150 < held_bytes).await;
+}
+
+#[tokio::test]
+async fn files_of_a_group_are_linked_into_its_store() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
+    fs::write(path("table"), "rows").unwrap();
+    fs::create_dir(path("captured")).unwrap();
+    fs::hard_link(path("table"), path("captured/table")).unwrap();
+    let (identity, hub) = (new_identity(CLUSTER, NodeId(1)), Hub::new());
+    let host = GroupHost::builder(identity)
+        .store(raft_storage::MemLogStore::new())
+        .snapshots(FileSnapshotStores::open(path("stores"), identity).unwrap())
+        .connect(move |inbox| Ok(hub.join(NodeId(1), inbox)));
+    let (host, machine) = (
+        host.start().await.unwrap(),
+        Stored { files: Some(path("captured")), ..Stored::default() },
+    );
+    host.create(GroupId(1), Start::empty(voters([1])), machine).await.unwrap();
+    write(&host, 1, "a").await;
+    member(&host, 1).compact().await.unwrap();
+    assert!(!path("captured").exists());
+    assert_eq!(fs::metadata(path("table")).unwrap().nlink(), 2);
 }

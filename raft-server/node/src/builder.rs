@@ -409,6 +409,7 @@ impl NodeBuilder {
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;
         let (node, is_simulated) = (config.identity().node, self.host.is_simulated());
         let bootstrap = self.bootstrap.map(|it| it.at(&config, is_simulated)).transpose()?;
+        self.life.supports.extend(self.managed.as_deref().map(ManagedView::support));
         self.life.check()?;
         Clock::check(&config)?;
         let span = span_of(config.identity(), &self.host);

@@ -15,11 +15,12 @@ use raft_server_program::HostOperations;
 
 use crate::layout::Layout;
 
-const USAGE: &str = "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE [create] | upgrade-trial OLD NEW | help]";
+const USAGE: &str =
+    "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE [create] | help]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let is_own = |it: &String| it == "host" || it == "upgrade-trial" || it.parse::<u64>().is_ok();
+    let is_own = |it: &String| it == "host" || it.parse::<u64>().is_ok();
     if !arguments.first().is_none_or(is_own) {
         return HostOperations::main("sharded-example");
     }
@@ -36,9 +37,6 @@ async fn run(arguments: &[String]) -> Result<(), BoxError> {
     match arguments {
         [] => demo::run(fastrand::u64(..1_000_000)).await,
         [seed] => demo::run(seed.parse().map_err(|_| USAGE)?).await,
-        [command, old, new] if command == "upgrade-trial" => {
-            demo::upgrade(fastrand::u64(..1_000_000), old.as_ref(), new.as_ref()).await
-        }
         [command, directory, ip, node, rest @ ..] if command == "host" => {
             let layout = Layout { directory: directory.into(), ip: ip.parse().map_err(|_| USAGE)? };
             let creates = rest == ["create"];

@@ -8,13 +8,18 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::shard::{Key, Reply, Write};
+use crate::shard::{Key, Record, Write};
 
-/// Every request but `Write` may be repeated.
+/// Every request may be repeated.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
+    /// Any host knows which shard has a key.
+    Locate(Key),
+    /// Opens a session for a key.
+    Open(GroupId, Key),
     Get(GroupId, Key),
-    Write(GroupId, Key, Write),
+    /// With its session, and its serial number in that.
+    Write(GroupId, Key, Write, (u64, u64)),
     Split(GroupId, Key),
     /// Gives this shard the keys of the next one, which begins at this key.
     Merge(GroupId, Key),
@@ -33,12 +38,14 @@ pub(crate) enum Request {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
-    Reply(Reply),
+    /// A shard, and the hosts of its members.
+    Route(GroupId, Vec<NodeId>),
+    Session(u64),
+    /// The record after the request.
+    Record(Record),
     Explanation(String),
-    /// The request is not done, for this reason, and is safe to repeat.
-    Again(String),
-    /// The write may take effect, also later.
-    Unknown,
+    Done,
+    Failed(String),
 }
 
 pub(crate) async fn send(stream: &mut TcpStream, message: &impl Serialize) -> Result<(), BoxError> {

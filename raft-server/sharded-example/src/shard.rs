@@ -27,15 +27,6 @@ pub(crate) struct Write {
     pub(crate) if_version: Option<u64>,
 }
 
-#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) enum Reply {
-    /// The record after the request.
-    Record(Record),
-    /// The request had no effect: on this host, that shard has the key.
-    Redirect(GroupId),
-    Done,
-}
-
 /// The first shards and their first children are named after their first keys.
 pub(crate) fn group_at(first_key: Key) -> GroupId {
     GroupId(first_key.into())

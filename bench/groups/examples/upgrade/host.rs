@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
 use raft_core::ports::PeerAddress;
 use raft_core::{GroupId, Membership, NodeId};
-use raft_server_groups::{GroupHost, Start};
+use raft_server_groups::{GroupHost, GroupHostBuilder, Start};
 use raft_server_node::typed::{InMemory, TypedMachine, decode, encode};
 use raft_server_node::{Consistency, NodeHandle};
 use raft_server_protocol::certificates::node_files;
@@ -17,12 +17,14 @@ use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
 pub(crate) const NODES: [u16; 3] = [1, 2, 3];
+/// It runs only in the trial of shards.
+pub(crate) const SPARE: u16 = 4;
 const GROUPS: u64 = 100;
 /// The other groups sleep between the requests of the trial.
 const BUSY_GROUPS: usize = 8;
 const FIRST_PORT: u16 = 17_500;
-const PAUSE: Duration = Duration::from_millis(50);
-const TIME_MAX: Duration = Duration::from_secs(60);
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A line of the output, in JSON.
 #[derive(Serialize, Deserialize)]
@@ -64,21 +66,25 @@ pub(crate) fn run(directory: &Path, ip: IpAddr, node: u16, mode: &str) -> anyhow
     Ok(())
 }
 
-async fn start(directory: &Path, ip: IpAddr, node: u16, mode: &str) -> anyhow::Result<GroupHost> {
-    let (id, address) =
-        (|node: u16| NodeId(node.into()), |node| SocketAddr::new(ip, FIRST_PORT + node));
+pub(crate) fn id(node: u16) -> NodeId {
+    NodeId(node.into())
+}
+
+pub(crate) fn builder(directory: &Path, ip: IpAddr, node: u16) -> anyhow::Result<GroupHostBuilder> {
+    let address = |node| SocketAddr::new(ip, FIRST_PORT + node);
     let data = directory.join(format!("host-{node}"));
     std::fs::create_dir_all(&data)?;
     let mut settings = GroupHost::settings();
     settings.compaction.follower_bytes_max = 1;
-    let host = GroupHost::over_quic(&data, &node_files(directory, id(node)), address(node))
+    Ok(GroupHost::over_quic(&data, &node_files(directory, id(node)), address(node))
         .map_err(|error| anyhow!(error))?
-        .peers(NODES.map(|it| PeerAddress::new(id(it), address(it).to_string())).into())
+        .peers((1..=SPARE).map(|it| PeerAddress::new(id(it), address(it).to_string())).collect())
         .settings(settings)
-        .sleep_after(Duration::from_millis(500))
-        .allow_rollback(mode != "final")
-        .start()
-        .await?;
+        .sleep_after(Duration::from_millis(500)))
+}
+
+async fn start(directory: &Path, ip: IpAddr, node: u16, mode: &str) -> anyhow::Result<GroupHost> {
+    let host = builder(directory, ip, node)?.allow_rollback(mode != "final").start().await?;
     let failed = host.recover(|_| Ok(InMemory(List::default()))).await.failed;
     ensure!(failed.is_empty(), "host {node} does not recover {failed:?}");
     if mode == "create" {
@@ -129,7 +135,7 @@ async fn read(member: &NodeHandle) -> anyhow::Result<Vec<u64>> {
     )?)
 }
 
-fn print(line: &Line) -> anyhow::Result<()> {
+pub(crate) fn print(line: &Line) -> anyhow::Result<()> {
     println!("{}", serde_json::to_string(line)?);
     Ok(())
 }

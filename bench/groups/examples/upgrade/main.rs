@@ -1,4 +1,4 @@
-//! Upgrades three hosts of many groups one by one while they write, and checks every acknowledged write.
+//! Upgrades hosts of many groups, and then hosts of shards, one by one while they write, and checks every acknowledged write.
 //!
 //! `scripts/upgrade_groups.sh` also builds this program with the crates of the last release. So it uses only their API.
 #![expect(
@@ -7,11 +7,17 @@
 )]
 
 mod host;
+mod shards;
 mod trial;
 
 fn main() -> anyhow::Result<()> {
     match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [released] => trial::run(released.as_ref()),
+        [released] => {
+            trial::of_groups(released.as_ref()).and_then(|()| trial::of_shards(released.as_ref()))
+        }
+        [directory, ip, node, mode] if mode.ends_with("shards") => {
+            shards::run(directory.as_ref(), ip.parse()?, node.parse()?, mode)
+        }
         [directory, ip, node, mode] => {
             host::run(directory.as_ref(), ip.parse()?, node.parse()?, mode)
         }

@@ -8,10 +8,10 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use raft_core::{ClusterId, NodeId};
+use raft_core::ClusterId;
 use raft_server_protocol::certificates::write_cluster;
 
-use crate::host::{Line, NODES, Write};
+use crate::host::{Line, NODES, SPARE, Write, id};
 
 /// Longer than a host waits by itself, so that it can say what it has waited for.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(90);
@@ -22,9 +22,9 @@ struct Host {
     responses: Receiver<Vec<Vec<u64>>>,
 }
 
-pub(crate) fn run(released: &Path) -> anyhow::Result<()> {
+pub(crate) fn of_groups(released: &Path) -> anyhow::Result<()> {
     let (directory, current) = (tempfile::tempdir()?, std::env::current_exe()?);
-    write_cluster(directory.path(), ClusterId(1), NODES.map(|it| NodeId(it.into())))?;
+    write_cluster(directory.path(), ClusterId(1), NODES.map(id))?;
     let (acknowledge, acknowledged) = mpsc::channel();
     let start = |program, node, mode| {
         Host::start(program, directory.path(), node, mode, acknowledge.clone())
@@ -49,17 +49,61 @@ pub(crate) fn run(released: &Path) -> anyhow::Result<()> {
         hosts.insert(node, start(program, node, mode)?);
         ask_each(&mut hosts, &["sleep", "write"])?;
         writes.extend(acknowledged.try_iter());
-        for (node, host) in &mut hosts {
-            let lists = host.ask("read")?;
-            let lost = writes.iter().find(|it| lists[it.group].get(it.place) != Some(&it.number));
-            ensure!(lost.is_none(), "host {node} lacks the acknowledged {lost:?}");
-        }
-        let count = writes.len();
+        let count = check(&mut hosts, &writes)?;
         println!(
             "host {node} {step}: the others wrote again after {pause:.1?}, and each host has all {count} writes"
         );
     }
     ask_each(&mut hosts, &["sleep"])
+}
+
+/// Each host is killed during a round of operations. The first one is also rolled back, so no new format may be in use.
+pub(crate) fn of_shards(released: &Path) -> anyhow::Result<()> {
+    let (directory, current) = (tempfile::tempdir()?, &*std::env::current_exe()?);
+    write_cluster(directory.path(), ClusterId(2), (1..=SPARE).map(id))?;
+    let (acknowledge, acknowledged) = mpsc::channel();
+    let start = |program, node, mode| {
+        Host::start(program, directory.path(), node, mode, acknowledge.clone())
+    };
+    let (mut hosts, mut writes) = (BTreeMap::new(), Vec::new());
+    for node in 1..=SPARE {
+        hosts.insert(node, start(released, node, "create-shards")?);
+    }
+    for (node, program) in
+        [(1, current), (1, released), (1, current), (2, current), (4, current), (3, current)]
+    {
+        // The caller is neither killed nor moved.
+        let (caller, begin) = (node % 3 + 1, format!("begin {}", (node + 1) % 3 + 1));
+        let ask = |hosts: &mut BTreeMap<_, Host>, request| {
+            hosts.get_mut(&caller).context("it is down")?.ask(request)
+        };
+        ask_each(&mut hosts, &["read"])?;
+        ask(&mut hosts, &begin)?;
+        std::thread::sleep(Duration::from_millis(fastrand::u64(..300)));
+        hosts.remove(&node);
+        hosts.insert(node, start(program, node, "shards")?);
+        for request in ["end", &begin, "end"] {
+            ask(&mut hosts, request)?;
+        }
+        let before = writes.len();
+        writes.extend(acknowledged.try_iter());
+        ensure!(writes.len() > before, "no write is acknowledged any more");
+        let (count, program) = (check(&mut hosts, &writes)?, program.display());
+        println!(
+            "host {node} runs {program}: shards have merged, split and moved twice, and have all {count} writes"
+        );
+    }
+    Ok(())
+}
+
+/// Returns the number of the writes, if each founder has them.
+fn check(hosts: &mut BTreeMap<u16, Host>, writes: &[Write]) -> anyhow::Result<usize> {
+    for (node, host) in hosts.range_mut(..SPARE) {
+        let lists = host.ask("read")?;
+        let lost = writes.iter().find(|it| lists[it.group].get(it.place) != Some(&it.number));
+        ensure!(lost.is_none(), "host {node} lacks the acknowledged {lost:?}");
+    }
+    Ok(writes.len())
 }
 
 fn ask_each(hosts: &mut BTreeMap<u16, Host>, requests: &[&str]) -> anyhow::Result<()> {

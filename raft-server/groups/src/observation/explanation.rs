@@ -188,7 +188,7 @@ impl fmt::Display for HostExplanation {
 fn write_replaced(f: &mut fmt::Formatter<'_>, shard: GroupId, by: GroupId) -> fmt::Result {
     write!(
         f,
-        "shard {shard} was replaced by shard {by}, and may have writes which that lacks: save its data, and destroy it"
+        "shard {shard} was replaced by shard {by}, and may have writes which that lacks: save its data with `salvage_replaced`, and destroy it"
     )
 }
 

@@ -1,5 +1,6 @@
 //! Answers the questions of hosts about the shards of this one.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,13 +15,15 @@ use super::format::{Record, Request, ShardNote, Stage, encode};
 use super::keys::KeyRange;
 use super::local::Local;
 use super::offers::Offer;
-use super::questions::{Answer, Head, Position, Question, QuestionId, Route, Sighting};
+use super::port::joins_unasked;
+use super::questions::{
+    Answer, Head, Position, Question, QuestionId, Route, SIGHTINGS_MAX, Sighting,
+};
+use super::shard::Shard;
 use super::survivors;
 use crate::error::{GroupError, describe};
 use crate::unpoisoned::lock;
 
-/// So many descriptions fit into one host message.
-const SIGHTINGS_MAX: usize = 64;
 /// A member has so many election timeouts to find a leader.
 const CONFIRMATION_TIMEOUTS: u32 = 3;
 
@@ -44,7 +47,7 @@ async fn answer(
         Question::Owner(key) => {
             confirm(local, &key).await.map_or(Answer::Nothing, |it| Answer::Owner(it.into()))
         }
-        Question::Survey(keys) => Answer::Survey(sight(local, &keys).await?),
+        Question::Survey(keys, naming) => Answer::Survey(sight(local, &keys, naming).await?),
         Question::Capture(group) => Answer::Offer(id.1, capture(local, id, group).await?),
         Question::Salvage(group) => Answer::Offer(id.1, salvage(local, id, group).await?),
         Question::Read(offer, at) => Answer::Bytes(read(local, (id.0, offer), at).await?),
@@ -77,47 +80,66 @@ async fn is_current(local: &Local, group: GroupId, time_max: Duration) -> bool {
     member.read_within(Bytes::new(), Consistency::Linearizable, time_max).await.is_ok()
 }
 
-/// The members on this host that are within or beside these keys.
-async fn sight(local: &Arc<Local>, keys: &KeyRange) -> Result<Vec<Sighting>, ShardError> {
+/// The members on this host that are within or beside these keys, and those that it would create for these shards.
+async fn sight(
+    local: &Local,
+    keys: &KeyRange,
+    naming: Vec<Shard>,
+) -> Result<Vec<Sighting>, ShardError> {
     let is_near =
         |it: &KeyRange| it.overlaps(keys) || it.ends_at(&keys.start) || keys.ends_at(&it.start);
-    let groups: Vec<_> = {
-        let table = local.table();
-        let near = table.members.iter().filter(|(_, it)| is_near(&it.record.shard.keys));
-        near.map(|(&group, _)| group).collect()
-    };
-    if groups.len() > SIGHTINGS_MAX {
-        return Err(ShardError::Invalid(format!(
-            "it has more than {SIGHTINGS_MAX} shards at the keys {keys:?}: recover a part of them at a time"
-        )));
+    let (mut seen, mut sightings) = (BTreeSet::new(), Vec::new());
+    // A member may split off a child while it is looked at.
+    loop {
+        let (new, joined): (Vec<_>, Vec<_>) = {
+            let table = local.table();
+            let near = table.members.iter().filter(|(_, it)| is_near(&it.record.shard.keys));
+            let joined =
+                naming.iter().filter_map(|it| Some((it, joins_unasked(local, &table, it)?)));
+            (near.map(|it| *it.0).filter(|&it| seen.insert(it)).collect(), joined.collect())
+        };
+        if seen.len() + joined.len() > SIGHTINGS_MAX {
+            return Err(ShardError::Invalid(format!(
+                "it has more than {SIGHTINGS_MAX} shards at the keys {keys:?}: recover a part of them at a time"
+            )));
+        }
+        if new.is_empty() {
+            sightings.extend(joined.into_iter().map(|(shard, incarnation)| {
+                Sighting::of_empty(local.node(), shard.clone(), incarnation)
+            }));
+            return Ok(sightings);
+        }
+        sightings.extend(
+            join_all(new.into_iter().map(|it| sight_member(local, it))).await.into_iter().flatten(),
+        );
     }
+}
+
+async fn sight_member(local: &Local, group: GroupId) -> Option<Sighting> {
     let time_max = local.parts.settings.election_timeout_min.saturating_mul(CONFIRMATION_TIMEOUTS);
-    let sighting = |group| async move {
-        let is_confirmed = is_current(local, group, time_max).await;
-        let log = local.parts.log.recovered(group).await;
-        let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
-        let registry = &local.parts.registry;
-        (registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
-        let (has_data, is_replaced) =
-            (record.held().is_some() && log.is_ok(), record.is_replaced());
-        let mut log = log.ok().flatten();
-        let last = log.as_ref().map_or(LogId::ORIGIN, |it| it.terms.last());
-        let (host, Record { shard, incarnation, membership, .. }) = (local.node(), record);
-        let later = log.as_mut().and_then(|it| it.memberships.pop()).map(|it| it.1);
-        let memberships =
-            [membership].into_iter().chain(later).map(Membership::without_record).collect();
-        Some(Sighting {
-            host,
-            shard,
-            incarnation,
-            memberships,
-            has_data,
-            is_replaced,
-            is_confirmed,
-            last,
-        })
-    };
-    Ok(join_all(groups.into_iter().map(sighting)).await.into_iter().flatten().collect())
+    let is_confirmed = is_current(local, group, time_max).await;
+    let log = local.parts.log.recovered(group).await;
+    let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
+    (local.parts.registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
+    let (can_vote, is_replaced) = (log.is_ok(), record.is_replaced());
+    let has_data = can_vote && record.held().is_some();
+    let mut log = log.ok().flatten();
+    let last = log.as_ref().map_or(LogId::ORIGIN, |it| it.terms.last());
+    let (host, Record { shard, incarnation, membership, .. }) = (local.node(), record);
+    let later = log.as_mut().and_then(|it| it.memberships.pop()).map(|it| it.1);
+    let memberships =
+        [membership].into_iter().chain(later).map(Membership::without_record).collect();
+    Some(Sighting {
+        host,
+        shard,
+        incarnation,
+        memberships,
+        has_data,
+        can_vote,
+        is_replaced,
+        is_confirmed,
+        last,
+    })
 }
 
 /// Offers a state of a shard with every write that was acknowledged before this call.

@@ -7,7 +7,7 @@ use raft_core::{GroupId, LogIndex};
 use super::backup::{Piece, ShardBackup};
 use super::engine::{ShardEngine, ShardMachine, StoredShard, Transition, copy};
 use super::error::ShardError;
-use super::format::{Contents, Header, Record, read_contents, read_header};
+use super::format::{Contents, Header, Record, read_contents};
 use super::keys::KeyRange;
 use super::local::Local;
 use super::managed::not_managed;
@@ -22,18 +22,17 @@ pub(super) fn assemble(
 ) -> Result<Record, ShardError> {
     let (engine, keys) = (local.engine()?, record.shard.keys.clone());
     let scratch = engine.scratch()?;
-    let mut joined = scratch.open(GroupId(1))?;
-    let version_max = local.management.map_or_else(|| joined.state_version(), |it| it.version_max);
+    let own_version = scratch.open(GroupId(0))?.state_version();
+    let version_max = local.management.map_or(own_version, |it| it.version_max);
     let version = latest_version(backup, pieces, version_max)?;
     let (mut sessions, mut has_sessions) = (Sessions::default(), false);
-    record.extension.is_dropped = true;
-    for (group, piece) in (1..).map(GroupId).zip(pieces) {
-        let mut data = backup.open_piece(piece)?;
-        let header = read_header(&mut *data)?;
+    let mut parts = Vec::new();
+    for (number, piece) in (1_u64..).zip(pieces) {
+        let (header, mut data) = backup.open_piece(piece)?;
         let Contents { extension, sessions: next, .. } = read_contents(&mut *data)?;
-        if header.shard != piece.shard {
+        if number > 1 && extension.is_dropped != record.extension.is_dropped {
             return Err(ShardError::Invalid(format!(
-                "the file for the keys {:?} is of another backup",
+                "either the keys {:?} or those before them are dropped: restore them as separate shards",
                 piece.keys
             )));
         }
@@ -44,18 +43,22 @@ pub(super) fn assemble(
                 machine.upgrade().and_then(|()| machine.store(blank(), Transition::None))
             })?;
         }
+        let mut part = scratch.open(GroupId(number))?;
+        copy(&mut *machine, &piece.keys, &mut *part, blank())?;
+        parts.push((GroupId(number), part));
+        // A merge may rewrite both parts, so those with equally many pieces are joined.
+        (0..number.trailing_zeros()).try_for_each(|_| join_last_two(&mut parts))?;
         if piece.keys.start == keys.start {
-            copy(&mut *machine, &piece.keys, &mut *joined, blank())?;
             sessions = next;
         } else {
-            copy(&mut *machine, &piece.keys, &mut *scratch.open(group)?, blank())?;
-            joined.store(blank(), Transition::Merge { source: (group, blank()) })?;
             sessions.append(&KeyRange::new(&keys.start, &piece.keys.start), next, &piece.keys);
         }
         has_sessions |= extension.machine_version.is_some();
         record.extension = record.extension.with(&keys, [&extension]);
-        record.extension.is_dropped &= extension.is_dropped;
+        record.extension.is_dropped = extension.is_dropped;
     }
+    (1..parts.len()).try_for_each(|_| join_last_two(&mut parts))?;
+    let (_, mut joined) = parts.pop().expect("a range has a piece");
     if has_sessions {
         local
             .management
@@ -70,6 +73,12 @@ pub(super) fn assemble(
     Ok(record)
 }
 
+fn join_last_two(parts: &mut Vec<(GroupId, Box<dyn ShardMachine>)>) -> Result<(), StorageFailure> {
+    let source = parts.pop().map(|(group, _)| (group, blank()));
+    let both = source.zip(parts.last_mut());
+    both.map_or(Ok(()), |(source, (_, target))| target.store(blank(), Transition::Merge { source }))
+}
+
 /// A backup during an upgrade has pieces of two versions.
 fn latest_version(
     backup: &ShardBackup,
@@ -78,7 +87,7 @@ fn latest_version(
 ) -> Result<u32, ShardError> {
     let mut version = 0;
     for piece in pieces {
-        version = version.max(read_header(&mut *backup.open_piece(piece)?)?.state_version);
+        version = version.max(backup.open_piece(piece)?.0.state_version);
     }
     (version <= version_max).then_some(version).ok_or_else(|| {
         ShardError::Invalid(format!(

@@ -1,19 +1,19 @@
 //! Backups of ranges of keys.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, fs, io};
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{LogId, NodeId};
-use raft_server_node::{BackupError, BackupWriter, CapturedState};
+use raft_server_node::{BackupError, BackupWriter, CapturedState, SourceReader};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::asking::{ask, unexpected};
 use super::error::ShardError;
-use super::format::{decode, encode, read_header};
+use super::format::{Header, decode, encode, read_header};
 use super::handle::{Shards, check_keys};
 use super::keys::KeyRange;
 use super::local::Local;
@@ -25,6 +25,8 @@ use super::shard::Shard;
 const LIST: &str = "pieces";
 /// More than the list of a million shards takes.
 const LIST_BYTES_MAX: usize = 1 << 30;
+/// How often a shard is tried if each attempt takes long.
+const SLOW_ATTEMPTS_MAX: u32 = 3;
 
 /// The data of a range of keys, from [`Shards::backup`] or [`Shards::salvage`], for [`Shards::restore`].
 ///
@@ -61,6 +63,8 @@ enum State {
 pub(super) struct Collector<'a> {
     local: &'a Local,
     directory: Option<PathBuf>,
+    /// For each answer of a host.
+    time_max: Duration,
     backup: ShardBackup,
 }
 
@@ -69,11 +73,11 @@ impl Shards {
     /// keys. The backup has every write that was acknowledged before this call.
     ///
     /// It is written to `directory`, which must not exist yet. With `None` it is kept in memory. `time_max` limits the wait for
-    /// each shard, and not the time that its data takes.
+    /// the leader of each shard, for its capture, and for each part of its data.
     ///
     /// # Errors
     /// [`ShardError::NoOwner`] for keys that no leader confirms; [dropped](Self::drop_shard) keys are no error. When a host or the
-    /// directory fails. That directory is then no backup.
+    /// directory fails. That directory is then removed.
     pub async fn backup(
         &self,
         keys: &KeyRange,
@@ -81,23 +85,18 @@ impl Shards {
         time_max: Duration,
     ) -> Result<ShardBackup, ShardError> {
         check_keys(keys)?;
-        let mut collector = Collector::new(&self.local, directory).await?;
-        let (mut pieces, mut rest) = (Vec::new(), Some(keys.clone()));
-        while let Some(keys) = rest {
-            let piece = collector.first_piece(&keys, time_max).await?;
-            rest = piece.keys.end.as_ref().and_then(|end| keys.rest_from(end).within(&keys));
-            pieces.push(piece);
-        }
+        let mut collector = Collector::new(&self.local, directory, time_max).await?;
+        let pieces = collector.all_pieces(keys).await;
         collector.finish(pieces).await
     }
 }
 
 impl ShardBackup {
     /// Opens the directory of a backup, or a file that [`NodeHandle::save_backup`](raft_server_node::NodeHandle::save_backup) has
-    /// written for one shard. It blocks. The data is verified while it is restored.
+    /// written for one shard. It blocks. The data is read only by [`verify`](Self::verify) and by a restore.
     ///
     /// # Errors
-    /// When the path has no complete backup of shards.
+    /// When the path has no backup of shards, or one that has not ended.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, ShardError> {
         let path = path.as_ref();
         let invalid =
@@ -120,6 +119,18 @@ impl ShardBackup {
         Ok(Self { pieces, states })
     }
 
+    /// Reads all its data, and compares the checksums. It blocks.
+    ///
+    /// # Errors
+    /// When a file is missing, damaged, or of another backup.
+    pub fn verify(&self) -> Result<(), ShardError> {
+        for piece in &self.pieces {
+            let (_, mut data) = self.open_piece(piece)?;
+            io::copy(&mut SourceReader(&mut *data), &mut io::sink()).map_err(StorageFailure::of)?;
+        }
+        Ok(())
+    }
+
     /// Its pieces, ascending by their keys. A salvage has none for keys without a survivor.
     #[must_use]
     pub fn pieces(&self) -> &[Piece] {
@@ -139,12 +150,23 @@ impl ShardBackup {
         }
     }
 
-    /// It blocks.
-    pub(super) fn open_piece(&self, piece: &Piece) -> Result<Box<dyn SnapshotSource>, BackupError> {
-        match &self.states[piece.state] {
-            State::Memory(bytes) => Ok(Box::new(bytes.clone())),
-            State::File(path) => Ok(CapturedState::open(path)?.source),
+    /// The header of its state, and what follows that. It blocks.
+    pub(super) fn open_piece(
+        &self,
+        piece: &Piece,
+    ) -> Result<(Header, Box<dyn SnapshotSource>), ShardError> {
+        let mut data: Box<dyn SnapshotSource> = match &self.states[piece.state] {
+            State::Memory(bytes) => Box::new(bytes.clone()),
+            State::File(path) => CapturedState::open(path)?.source,
+        };
+        let header = read_header(&mut *data)?;
+        if header.shard != piece.shard {
+            return Err(ShardError::Invalid(format!(
+                "the file for the keys {:?} is of another backup",
+                piece.keys
+            )));
         }
+        Ok((header, data))
     }
 }
 
@@ -152,6 +174,7 @@ impl<'a> Collector<'a> {
     pub(super) async fn new(
         local: &'a Local,
         directory: Option<&Path>,
+        time_max: Duration,
     ) -> Result<Self, ShardError> {
         let directory = directory.map(Path::to_owned);
         if let Some(path) = directory.clone() {
@@ -163,19 +186,27 @@ impl<'a> Collector<'a> {
             };
             local.work(create).await?;
         }
-        Ok(Self { local, directory, backup: ShardBackup::default() })
+        Ok(Self { local, directory, time_max, backup: ShardBackup::default() })
+    }
+
+    async fn all_pieces(&mut self, keys: &KeyRange) -> Result<Vec<Piece>, ShardError> {
+        let (mut pieces, mut rest) = (Vec::new(), Some(keys.clone()));
+        while let Some(keys) = rest {
+            let piece = self.first_piece(&keys).await?;
+            rest = piece.keys.end.as_ref().and_then(|end| keys.rest_from(end).within(&keys));
+            pieces.push(piece);
+        }
+        Ok(pieces)
     }
 
     /// The description in a captured state decides: the shard may have changed since it was found.
-    async fn first_piece(
-        &mut self,
-        keys: &KeyRange,
-        time_max: Duration,
-    ) -> Result<Piece, ShardError> {
-        let (mut left, mut error) = (time_max, ShardError::NoOwner(keys.clone()));
+    async fn first_piece(&mut self, keys: &KeyRange) -> Result<Piece, ShardError> {
+        let (mut left, mut error) = (self.time_max, ShardError::NoOwner(keys.clone()));
+        let mut failed = Vec::new();
         loop {
             let began = tokio::time::Instant::now();
-            let Ok(route) = timeout(left, find_owner(self.local, &keys.start)).await else {
+            let Ok(route) = timeout(left, find_owner(self.local, &keys.start, &failed)).await
+            else {
                 return Err(error);
             };
             match self.fetch(route.host, Question::Capture(route.shard.group)).await {
@@ -189,11 +220,17 @@ impl<'a> Collector<'a> {
                     }
                 }
                 Err(own @ ShardError::Backup(BackupError::File { .. })) => return Err(own),
-                Err(other) => error = other,
+                Err(other) => {
+                    failed.extend((!failed.contains(&route.host)).then_some(route.host));
+                    error = other;
+                }
             }
             sleep(self.local.parts.settings.heartbeat_interval / 4).await;
-            let Some(rest) = left.checked_sub(began.elapsed()) else { return Err(error) };
-            left = rest;
+            // After a host that hangs, another member gets its turn.
+            left = left.saturating_sub(began.elapsed().min(self.time_max / SLOW_ATTEMPTS_MAX));
+            if left < self.local.parts.settings.heartbeat_interval / 4 {
+                return Err(error);
+            }
         }
     }
 
@@ -203,7 +240,7 @@ impl<'a> Collector<'a> {
         host: NodeId,
         question: Question,
     ) -> Result<Vec<(Piece, Head)>, ShardError> {
-        let Answer::Offer(offer, heads) = ask(self.local, host, question).await? else {
+        let Answer::Offer(offer, heads) = self.ask(host, question).await? else {
             return Err(unexpected(host));
         };
         let mut pieces = Vec::new();
@@ -216,14 +253,47 @@ impl<'a> Collector<'a> {
         Ok(pieces)
     }
 
-    pub(super) async fn finish(self, pieces: Vec<Piece>) -> Result<ShardBackup, ShardError> {
-        if let Some(directory) = self.directory {
-            let source = Box::new(Bytes::from(encode(&pieces)));
-            let list =
-                CapturedState { last: LogId::FIRST_STATE, membership: Default::default(), source };
-            self.local.work(move || list.save(directory.join(LIST))).await?;
-        }
-        Ok(ShardBackup { pieces, ..self.backup })
+    /// Lists the pieces, or after an error removes what it has written.
+    pub(super) async fn finish(
+        self,
+        pieces: Result<Vec<Piece>, ShardError>,
+    ) -> Result<ShardBackup, ShardError> {
+        let Self { local, directory, backup, .. } = self;
+        let Some(directory) = directory else {
+            return Ok(ShardBackup { pieces: pieces?, ..backup });
+        };
+        let finish = move || {
+            let listed = pieces.and_then(|pieces| {
+                let source = Box::new(Bytes::from(encode(&pieces)));
+                let list = CapturedState {
+                    last: LogId::FIRST_STATE,
+                    membership: Default::default(),
+                    source,
+                };
+                list.save(directory.join(LIST))?;
+                Ok(pieces)
+            });
+            if listed.is_err() {
+                // What stays is no backup, and only takes room.
+                let files = (0..backup.states.len()).map(|state| state_path(&directory, state));
+                files.for_each(|file| drop(fs::remove_file(file)));
+                drop(fs::remove_dir(&directory));
+            }
+            Ok(ShardBackup { pieces: listed?, ..backup })
+        };
+        local.work(finish).await
+    }
+
+    /// A salvage applies a whole log before it answers.
+    async fn ask(&self, host: NodeId, question: Question) -> Result<Answer, ShardError> {
+        let time_max =
+            if matches!(question, Question::Salvage(_)) { Duration::MAX } else { self.time_max };
+        let late = format!(
+            "it has not sent its shard within {time_max:?}: check its disk, or allow more time"
+        );
+        timeout(time_max, ask(self.local, host, question))
+            .await
+            .map_err(|_| ShardError::Host(host, late))?
     }
 
     async fn download(
@@ -243,7 +313,7 @@ impl<'a> Collector<'a> {
         }
         for number in 0.. {
             let question = Question::Read(offer, (piece, number));
-            let Answer::Bytes(chunk) = ask(self.local, host, question).await? else {
+            let Answer::Bytes(chunk) = self.ask(host, question).await? else {
                 return Err(unexpected(host));
             };
             if chunk.is_empty() {

@@ -17,14 +17,27 @@ pub(super) struct Choice<'a> {
     keys: &'a KeyRange,
     /// All descriptions that were seen.
     shards: Vec<Shard>,
-    /// Each with whether it only fills gaps.
-    found: Vec<(Piece, Option<Unconfirmed>, bool)>,
+    found: Vec<(Piece, Option<Unconfirmed>, Origin)>,
+}
+
+/// Which survivor a piece is from. A piece only fills the gaps between those of a higher origin.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Origin {
+    /// Whether no other shard has replaced its shard.
+    is_current: bool,
+    /// Of one history, the log with the highest last entry has every acknowledged write that any log has. But it may have skipped
+    /// a split, and then lacks the keys of the child.
+    is_best_log: bool,
+}
+
+impl Origin {
+    pub(super) const BEST: Self = Self { is_current: true, is_best_log: true };
 }
 
 /// The higher one is the later state of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    is_of_best_log: bool,
+    origin: Origin,
     epoch: u64,
     /// Whether it continues the state of a frozen source with that epoch.
     follows_merge: bool,
@@ -40,17 +53,20 @@ impl<'a> Choice<'a> {
         }
     }
 
-    pub(super) fn add(&mut self, pieces: Vec<(Piece, Head)>, only_fills_gaps: bool) {
+    pub(super) fn add(&mut self, pieces: Vec<(Piece, Head)>, origin: Origin) {
         for (piece, Head { shard, merge, .. }) in pieces {
             self.shards.push(shard);
-            self.found.push((piece, merge, only_fills_gaps));
+            self.found.push((piece, merge, origin));
         }
     }
 
-    pub(super) fn lacks_some_of(&self, keys: &KeyRange) -> bool {
-        let pieces = self.pieces();
-        keys.within(self.keys)
-            .is_some_and(|it| it.first_gap(pieces.iter().map(|it| &it.keys)).is_some())
+    /// Whether a survivor with these keys may be chosen for one of them. Best logs are compared with each other.
+    pub(super) fn needs(&self, keys: &KeyRange, origin: Origin) -> bool {
+        let precedes = |it: Origin| it > origin || it == origin && !origin.is_best_log;
+        let found = self.candidates().into_iter().filter(|it| precedes(it.0.origin));
+        let mut found = Vec::from_iter(found.map(|it| it.1.keys));
+        found.sort_by(|one, other| one.start.cmp(&other.start));
+        keys.within(self.keys).is_some_and(|it| it.first_gap(found.iter()).is_some())
     }
 
     /// Ascending by their keys.
@@ -77,14 +93,9 @@ impl<'a> Choice<'a> {
     /// A merge that is not confirmed raises no epoch: both shards may have gone on without it.
     fn candidates(&self) -> Vec<(Rank, Piece)> {
         let mut candidates = Vec::new();
-        for (piece, merge, only_fills_gaps) in &self.found {
+        for (piece, merge, origin) in &self.found {
             let mut add = |part: &KeyRange, epoch, follows_merge| {
-                let rank = Rank {
-                    is_of_best_log: !only_fills_gaps,
-                    epoch,
-                    follows_merge,
-                    last: piece.last,
-                };
+                let rank = Rank { origin: *origin, epoch, follows_merge, last: piece.last };
                 let keys = piece.keys.within(part).and_then(|it| it.within(self.keys));
                 candidates.extend(keys.map(|keys| (rank, Piece { keys, ..piece.clone() })));
             };
@@ -103,6 +114,22 @@ impl<'a> Choice<'a> {
         }
         candidates
     }
+}
+
+/// The order in which survivors are read.
+pub(super) fn best_first(mut survivors: Vec<&Sighting>) -> Vec<(Origin, &Sighting)> {
+    let history = |it: &Sighting| (it.shard.group, it.shard.history);
+    let replaced =
+        BTreeSet::from_iter(survivors.iter().filter(|it| it.is_replaced).map(|it| history(it)));
+    survivors.sort_by_key(|it| Reverse(it.last));
+    let mut seen = BTreeSet::new();
+    let mut origin = |it| Origin {
+        is_current: !replaced.contains(&history(it)),
+        is_best_log: seen.insert(history(it)),
+    };
+    let mut ranked = Vec::from_iter(survivors.into_iter().map(|it| (origin(it), it)));
+    ranked.sort_by_key(|it| Reverse(it.0));
+    ranked
 }
 
 /// The epochs of two shards have an order only if the keys have passed from one to the other. A shard that was created in place of
@@ -135,7 +162,7 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{GroupId, LogIndex, Membership, NodeId, Term};
+    use raft_core::{GroupId, Incarnation, LogIndex, Membership, NodeId, Term};
 
     use super::super::shard::{Change, Merge};
     use super::*;
@@ -166,9 +193,20 @@ mod tests {
         {
             let last = LogId::new(Term(term), LogIndex(9));
             let piece = Piece { keys: shard.keys.clone(), shard: shard.clone(), last, state };
-            choice.add(vec![(piece, Head { shard, last, merge })], false);
+            choice.add(vec![(piece, Head { shard, last, merge })], Origin::BEST);
         }
         choice.pieces().iter().map(|it| (it.keys.start[0], it.shard.group.get())).collect()
+    }
+
+    #[test]
+    fn best_log_of_a_replaced_shard_is_read_first_whatever_it_has_applied() {
+        let survivor = |host, epoch, index| Sighting {
+            is_replaced: true,
+            last: LogId::new(Term(1), LogIndex(index)),
+            ..Sighting::of_empty(NodeId(host), shard(1, [b"a", b"z"], epoch), Incarnation(1))
+        };
+        let (applied, longest) = (survivor(1, 1, 100), survivor(2, 0, 105));
+        assert_eq!(best_first(vec![&applied, &longest])[0].1.host, NodeId(2));
     }
 
     #[test]

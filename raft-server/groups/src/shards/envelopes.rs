@@ -45,7 +45,7 @@ impl Machine {
         };
         let own = self.inner.state_version();
         view.publish(version, own);
-        view.hold(self.record.shard.change.is_some());
+        view.hold(self.record.shard.change.is_some() || !self.record.is_managed());
         version.map_or(Ok(()), |version| view.check_version(version, own))
     }
 

@@ -49,7 +49,7 @@ impl KeyRange {
         both.contains(&both.start).then_some(both)
     }
 
-    /// The first of its keys that these parts of the key space lack. They are ascending, and do not overlap.
+    /// The first of its keys that these parts of the key space lack. Their first keys are ascending.
     pub(super) fn first_gap<'a>(
         &'a self,
         parts: impl Iterator<Item = &'a Self>,

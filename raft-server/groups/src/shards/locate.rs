@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::select_all;
+use raft_core::NodeId;
 use tokio::time::{sleep, timeout};
 
 use super::asking::ask;
@@ -23,20 +24,22 @@ impl Shards {
     /// # Errors
     /// [`ShardError::NoOwner`] when the time is over.
     pub async fn locate(&self, key: &[u8], time_max: Duration) -> Result<Route, ShardError> {
-        let found = timeout(time_max, find_owner(&self.local, key)).await;
+        let found = timeout(time_max, find_owner(&self.local, key, &[])).await;
         found.map_err(|_| ShardError::NoOwner(KeyRange::single(key)))
     }
 }
 
 /// Asks each host again and again, so that none waits for another. A merge may have taken the keys of a frozen shard already, so
-/// this waits for the end of a merge.
-pub(super) async fn find_owner(local: &Local, key: &[u8]) -> Route {
+/// this waits for the end of a merge. The hosts in `failed` are asked late.
+pub(super) async fn find_owner(local: &Local, key: &[u8], failed: &[NodeId]) -> Route {
     // No boundary is longer, so the rest of a key decides nothing.
     let key = &key[..key.len().min(BOUNDARY_BYTES_MAX + 1)];
     let (settings, is_here) = (&local.parts.settings, local.table().owner(key).is_some());
     let question = |host| async move {
         let mut pause = settings.heartbeat_interval / 4;
-        if is_here && host != local.node() {
+        if failed.contains(&host) {
+            sleep(settings.heartbeat_interval).await;
+        } else if is_here && host != local.node() {
             sleep(pause).await;
         }
         loop {

@@ -26,6 +26,7 @@ use super::gate::Gate;
 use super::keys::KeyRange;
 use super::lineage::{Lineage, MergedShard};
 use super::local::Local;
+use super::memory::lacks_room;
 use super::moves::Begun;
 use super::sessions::Sessions;
 use super::shard::Shard;
@@ -363,7 +364,12 @@ impl StateMachine for Machine {
         }
         // A node that captures only to compact its log then stores no snapshot.
         if self.durable < self.applied && !self.is_salvaged {
-            self.store(self.applied, self.record.clone(), Transition::None, None)?;
+            self.durable_applied()?;
+            match self.store(self.applied, self.record.clone(), Transition::None, None) {
+                // Otherwise a backup would stop one member after another.
+                Err(error) if lacks_room(&error) => self.failure = None,
+                stored => stored?,
+            }
         }
         let captured = self.call(|it, shard| (it.state_version(), it.capture(&shard.keys)));
         let (state_version, data) = captured.ok_or_else(merged)?;

@@ -36,11 +36,18 @@ pub(super) fn is_damage(error: &StorageFailure) -> bool {
     error.reason.contains(DAMAGED)
 }
 
+const NO_ROOM: &str = "free space and recover it, or move it away";
+
+/// Whether a checkpoint was refused before anything was written.
+pub(super) fn lacks_room(error: &StorageFailure) -> bool {
+    error.reason.ends_with(NO_ROOM)
+}
+
 /// Keeps each shard in memory, with a checkpoint in the host's snapshot stores. `M` is a [`MemoryShard`](super::MemoryShard), or
 /// for a rolling upgrade of [managed](super::Shards::open_managed) shards an [`Upgrade`](raft_server_node::typed::Upgrade) of two.
 ///
 /// Each step of an operation and each membership writes the whole shard, which applies no command meanwhile. So it suits
-/// small shards. A shard stops if its checkpoint would leave less than a quarter of the disk's reserve.
+/// small shards. A shard stops if the checkpoint of a step would leave less than a quarter of the disk's reserve.
 #[derive(Debug)]
 pub struct MemoryEngine<M> {
     checkpoints: Checkpoints,
@@ -231,7 +238,7 @@ impl Checkpoints {
         let options = (parts.snapshot_options)(SnapshotOptions::shared(self.store(group)?));
         options.check_reserved_space(bytes as u64).map_err(|error| {
             StorageFailure::of(format!(
-                "no checkpoint of shard {group} is written ({error}): free space and recover it, or move it away"
+                "no checkpoint of shard {group} is written ({error}): {NO_ROOM}"
             ))
         })
     }

@@ -201,7 +201,7 @@ impl Shards {
 
     /// Deletes the data and the sessions of a [managed](Self::open_managed) shard on all its members. **That cannot be undone.**
     ///
-    /// The shard stays, as the record that its keys are dropped: it refuses requests, and a backup passes over it. Dropped shards
+    /// The shard stays, as the record that its keys are dropped: it refuses requests, and a backup has that record. Dropped shards
     /// can be merged, so that one group remains of many.
     ///
     /// # Errors

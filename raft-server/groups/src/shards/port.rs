@@ -194,6 +194,14 @@ fn on_fact(local: &Local, from: NodeId, fact: &Fact) -> Option<ShardNote> {
     ))
 }
 
+/// The incarnation with which this host would join a shard as soon as it hears of it, although that has no leader.
+pub(super) fn joins_unasked(local: &Local, table: &Table, shard: &Shard) -> Option<Incarnation> {
+    match judge(local, table, shard, false, false) {
+        Verdict::Join(incarnation) if local.is_vacant(table, shard.group) => Some(incarnation),
+        Verdict::Join(_) | Verdict::Leave | Verdict::Unrelated(_) => None,
+    }
+}
+
 /// What to do about a shard that has no member on this host.
 fn judge(
     local: &Local,

@@ -14,6 +14,9 @@ use super::steps::Step;
 /// The questions that a host answers at a time. Further ones are dropped, and asked again.
 const IN_PROGRESS_MAX: usize = 1_024;
 
+/// So many descriptions fit into one host message.
+pub(super) const SIGHTINGS_MAX: usize = 64;
+
 /// The other host, and the number that the asking host has given to a question.
 pub(super) type QuestionId = (NodeId, u64);
 
@@ -22,8 +25,8 @@ pub(super) type QuestionId = (NodeId, u64);
 pub(super) enum Question {
     /// Which shard owns this key, as its leader confirms?
     Owner(Vec<u8>),
-    /// Which members are within or beside these keys?
-    Survey(KeyRange),
+    /// Which members are within or beside these keys, and which of these shards would the host join as a voter?
+    Survey(KeyRange, Vec<Shard>),
     /// Offer a backup of this shard.
     Capture(GroupId),
     /// Stop the member of this shard, and offer the result of its whole log.
@@ -72,6 +75,8 @@ pub(super) struct Sighting {
     /// The one that it has applied, and the last one in its log.
     pub(super) memberships: Vec<Membership>,
     pub(super) has_data: bool,
+    /// A member votes before it has its first snapshot.
+    pub(super) can_vote: bool,
     pub(super) is_replaced: bool,
     /// Whether a leader has confirmed the description.
     pub(super) is_confirmed: bool,

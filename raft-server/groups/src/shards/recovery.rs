@@ -1,7 +1,7 @@
 //! Gives the keys of lost shards a new shard, from their survivors or from a backup.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +13,24 @@ use tokio::time::{sleep, timeout};
 use super::asking::{ask, unexpected};
 use super::assembly::assemble;
 use super::backup::{Collector, Piece, ShardBackup};
-use super::choice::{Choice, check_related};
+use super::choice::{Choice, Origin, best_first, check_related};
 use super::error::ShardError;
 use super::format::{Record, Stage};
 use super::handle::{Shards, check_keys};
 use super::keys::KeyRange;
 use super::lineage::{MergedShard, latest_within};
+use super::local::Local;
 use super::members::settle;
-use super::questions::{Answer, Question, Sighting};
+use super::questions::{Answer, Question, SIGHTINGS_MAX, Sighting};
 use super::shard::Shard;
-use super::survey::{Verdict, judge};
+use super::survey::{Verdict, are_alike, judge};
 use crate::error::GroupError;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::shards";
+
+/// Two rounds in which members look for a leader take fewer election timeouts.
+const SURVEY_TIMEOUTS: u32 = 10;
 
 /// The epoch of a restored shard is at least so far above those in its backup, also if no clock is set.
 const EPOCH_DISTANCE: u64 = 1 << 20;
@@ -48,7 +52,7 @@ impl LostRange {
 }
 
 /// Recovery. The other shards serve meanwhile. Both calls first ask every host, and end a split or a merge in which a live shard
-/// waits for a lost one. `time_max` limits that, and not the time that the data takes.
+/// waits for a lost one. `time_max` limits that, for which it must allow ten election timeouts, and the wait for each part of the data. It does not limit the time in which a survivor applies its log.
 impl Shards {
     /// Makes a backup of lost keys from the members that have survived on all hosts. For each key it has the latest state that
     /// any of them has, with the entries that they did not know to be committed. The members that it reads are stopped, and keep
@@ -66,7 +70,7 @@ impl Shards {
     ) -> Result<ShardBackup, ShardError> {
         check_keys(&lost.keys)?;
         let sightings = self.survey(lost, None, time_max).await?;
-        let mut survivors = Vec::from_iter(
+        let survivors = Vec::from_iter(
             sightings.iter().filter(|it| it.has_data && it.shard.keys.overlaps(&lost.keys)),
         );
         check_related(&survivors)?;
@@ -76,24 +80,36 @@ impl Shards {
                 "no member with the keys {keys:?} has survived: restore a backup"
             )));
         }
-        // Of one history, the log with the highest last entry has every acknowledged write that any log has.
-        survivors.sort_by_key(|it| Reverse(it.last));
-        let mut histories = BTreeSet::new();
-        let (best, others): (Vec<_>, Vec<_>) = survivors
-            .into_iter()
-            .partition(|it| histories.insert((it.shard.group, it.shard.history)));
-        let (mut collector, mut choice) =
-            (Collector::new(&self.local, directory).await?, Choice::new(&lost.keys, &sightings));
-        for Sighting { host, shard, .. } in best {
-            choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, false);
+        let mut collector = Collector::new(&self.local, directory, time_max).await?;
+        let pieces = choose(&mut collector, Choice::new(&lost.keys, &sightings), survivors).await;
+        collector.finish(pieces).await
+    }
+
+    /// Makes a backup of what a [replaced](crate::Finding::ReplacedShard) member on this host has, as [`salvage`](Self::salvage)
+    /// does. To read it, restore it in another cluster.
+    ///
+    /// # Errors
+    /// When this host has no replaced member of that shard, and when the directory or the engine fails.
+    pub async fn salvage_replaced(
+        &self,
+        group: GroupId,
+        directory: Option<&Path>,
+        time_max: Duration,
+    ) -> Result<ShardBackup, ShardError> {
+        if !self.local.record(group).is_some_and(|it| it.is_replaced()) {
+            return Err(ShardError::Invalid(format!(
+                "this host has no replaced member of shard {group}: use `backup` or `salvage`"
+            )));
         }
-        // The best log may have skipped a split, and then lacks the keys of the child.
-        for Sighting { host, shard, .. } in others {
-            if choice.lacks_some_of(&shard.keys) {
-                choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, true);
-            }
-        }
-        collector.finish(choice.pieces()).await
+        let (mut collector, all) =
+            (Collector::new(&self.local, directory, time_max).await?, KeyRange::default());
+        let pieces =
+            collector.fetch(self.local.node(), Question::Salvage(group)).await.map(|found| {
+                let mut choice = Choice::new(&all, &[]);
+                choice.add(found, Origin::BEST);
+                choice.pieces()
+            });
+        collector.finish(pieces).await
     }
 
     /// Creates a founder of a new shard with the lost keys, and with the data and the sessions that a backup has for them. As with
@@ -209,44 +225,88 @@ impl Shards {
         time_max: Duration,
     ) -> Result<Vec<Sighting>, ShardError> {
         let (local, known) = (&self.local, &self.local.hosts() | &lost.stopped);
+        let time_min = local.parts.settings.election_timeout_min.saturating_mul(SURVEY_TIMEOUTS);
+        if time_max < time_min {
+            return Err(ShardError::Invalid(format!(
+                "a recovery needs time to find out that shards are lost: allow at least {time_min:?}"
+            )));
+        }
         if let Some(&host) = lost.stopped.iter().find(|&&it| local.is_connected(it)) {
             return Err(ShardError::Host(
                 host,
                 "it is connected: stop it, or do not name it as stopped".to_owned(),
             ));
         }
-        let of_host = |&host| async move {
-            match ask(local, host, Question::Survey(lost.keys.clone())).await {
-                Ok(Answer::Survey(sightings)) => Ok(sightings),
-                Ok(_) => Err(unexpected(host)),
-                Err(_) if !local.is_connected(host) => Err(ShardError::Host(
-                    host,
-                    "it is not connected: start it, or confirm that it is stopped".to_owned(),
-                )),
-                Err(error) => Err(error),
-            }
-        };
         let mut obstacle = None;
         let survey = async {
+            // The hosts answer at different moments, so only two equal rounds show a state that there has been.
+            let (mut earlier, mut was_lost) = (Vec::new(), false);
             loop {
+                let of_host = |&host| sight(local, host, &lost.keys, &earlier, time_max / 2);
                 let mut sightings =
                     try_join_all(known.difference(&lost.stopped).map(of_host)).await?.concat();
                 sightings.retain(|it| !it.is_founder_of(new, &lost.keys));
-                match judge(&lost.keys, &sightings, &known)? {
-                    Verdict::Lost => return Ok(sightings),
+                let verdict = judge(&lost.keys, &sightings, &known)?;
+                let is_steady = mem::replace(&mut was_lost, matches!(verdict, Verdict::Lost))
+                    && are_alike(&lost.keys, &earlier, &sightings);
+                match verdict {
+                    Verdict::Lost if is_steady => return Ok(sightings),
+                    Verdict::Lost => obstacle = None,
+                    // The first round has not seen the members that hosts have yet to create.
+                    Verdict::Settle(..) if earlier.is_empty() => {}
                     Verdict::Settle(host, group, step) => {
                         obstacle = Some(ShardError::TimedOut(group, None));
                         ask(local, host, Question::Take(group, step)).await?;
                     }
                     Verdict::Wait(reason) => obstacle = Some(reason),
                 }
+                earlier = sightings;
                 sleep(local.parts.settings.heartbeat_interval).await;
             }
         };
         let outcome = timeout(time_max, survey).await;
         outcome.unwrap_or_else(|_| {
-            let late = "not every host has answered in time: allow five election timeouts, and upgrade all hosts to this release";
+            let late = "the members with these keys have not come to rest in time: try again";
             Err(obstacle.unwrap_or_else(|| ShardError::Invalid(late.to_owned())))
         })
     }
+}
+
+/// Asks a host for its members at these keys, and for those that it would create for the shards of an earlier round.
+async fn sight(
+    local: &Local,
+    host: NodeId,
+    keys: &KeyRange,
+    earlier: &[Sighting],
+    time_max: Duration,
+) -> Result<Vec<Sighting>, ShardError> {
+    let naming =
+        earlier.iter().filter(|it| it.has_data && it.host != host && it.shard.is_voter(host));
+    let naming = BTreeMap::from_iter(naming.map(|it| (it.shard.group, it.shard.clone())));
+    let question =
+        Question::Survey(keys.clone(), naming.into_values().take(SIGHTINGS_MAX).collect());
+    let late = "it has not answered in time: check that it is not overloaded, and that it runs this release";
+    let answer = timeout(time_max, ask(local, host, question)).await;
+    match answer.unwrap_or_else(|_| Err(ShardError::Host(host, late.to_owned()))) {
+        Ok(Answer::Survey(sightings)) => Ok(sightings),
+        Ok(_) => Err(unexpected(host)),
+        Err(_) if !local.is_connected(host) => Err(ShardError::Host(
+            host,
+            "it is not connected: start it, or confirm that it is stopped".to_owned(),
+        )),
+        Err(error) => Err(error),
+    }
+}
+
+async fn choose(
+    collector: &mut Collector<'_>,
+    mut choice: Choice<'_>,
+    survivors: Vec<&Sighting>,
+) -> Result<Vec<Piece>, ShardError> {
+    for (origin, Sighting { host, shard, .. }) in best_first(survivors) {
+        if choice.needs(&shard.keys, origin) {
+            choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, origin);
+        }
+    }
+    Ok(choice.pieces())
 }

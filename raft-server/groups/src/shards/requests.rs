@@ -58,22 +58,26 @@ impl Shards {
         output(group, &node.propose_within(request, time_max).await?)
     }
 
-    /// Opens a session at a [managed](Self::open_managed) shard, for a caller whom the program has authenticated. It covers the keys
-    /// that the shard has now, and follows them through splits, merges, moves and restores.
+    /// Opens a session at a [managed](Self::open_managed) shard, for a caller whom the program has authenticated. It covers `keys`
+    /// and the other keys that the shard has now, and follows them through splits, merges, moves and restores.
     ///
     /// # Errors
-    /// When the shard is not here or is frozen, and those of [`NodeHandle::open_session_within`].
+    /// When the shard is not here, lacks a key or is frozen, and those of [`NodeHandle::open_session_within`].
     pub async fn open_session(
         &self,
         group: GroupId,
+        keys: KeyRange,
         owner: &str,
         time_max: Duration,
     ) -> Result<u64, ShardError> {
         let node = self.node(group)?;
-        if self.local.table().shard(group).is_some_and(|it| it.frozen().is_some()) {
-            return Err(ShardError::Frozen(group));
-        }
-        Ok(node.open_session_within(owner, time_max).await?)
+        let epoch = || match self.local.table().shard(group).filter(|it| it.keys.covers(&keys)) {
+            Some(shard) if shard.frozen().is_some() => Err(ShardError::Frozen(group)),
+            shard => shard.map(|it| it.epoch).ok_or(ShardError::WrongShard(group)),
+        };
+        let (before, session) = (epoch()?, node.open_session_within(owner, time_max).await?);
+        // With another epoch, the keys may have left and returned.
+        (epoch()? == before).then_some(session).ok_or(ShardError::WrongShard(group))
     }
 
     /// As [`propose`](Self::propose), for a command that is executed once. After an error, call it with the same id and the same
@@ -81,7 +85,7 @@ impl Shards {
     ///
     /// # Errors
     /// Those of `propose`, and those of [`NodeHandle::execute_within`]. A session has ended for keys that it does not cover. A refusal
-    /// says nothing about earlier attempts.
+    /// says nothing about earlier calls.
     pub async fn execute(
         &self,
         group: GroupId,
@@ -91,7 +95,8 @@ impl Shards {
         time_max: Duration,
     ) -> Result<Bytes, ShardError> {
         let (node, request) = (self.node(group)?, request(keys, command));
-        output(group, &node.execute_within(Some(id), &request, time_max).await?)
+        let is_refusal = |reply: &Bytes| reply.first() != Some(&DONE);
+        output(group, &node.execute_or_be_refused(Some(id), &request, time_max, is_refusal).await?)
     }
 
     /// Runs a query that reads only these keys.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_core::{GroupId, Membership, NodeId};
+use raft_core::{GroupId, Incarnation, LogId, Membership, NodeId};
 
 use super::error::ShardError;
 use super::keys::KeyRange;
@@ -38,8 +38,9 @@ pub(super) fn judge(
     for it in sightings {
         let new = Seen { latest: it, members: Vec::new() };
         let seen = shards.entry((it.shard.group, it.shard.history)).or_insert(new);
-        seen.latest =
-            std::cmp::max_by_key(seen.latest, it, |it| (it.shard.version, it.is_confirmed));
+        seen.latest = std::cmp::max_by_key(seen.latest, it, |it| {
+            (it.has_data, it.shard.version, it.is_confirmed)
+        });
         seen.members.push(it);
     }
     let shards = Vec::from_iter(
@@ -96,7 +97,33 @@ pub(super) fn judge(
     Ok(before.find_map(|it| it.release()).unwrap_or(Verdict::Lost))
 }
 
+/// Whether two rounds have seen the same members with these keys.
+pub(super) fn are_alike(keys: &KeyRange, earlier: &[Sighting], later: &[Sighting]) -> bool {
+    let [earlier, later] = [earlier, later].map(|round| {
+        let within = round.iter().filter(|it| it.has_data && it.shard.keys.overlaps(keys));
+        BTreeSet::from_iter(within.map(|it| (it.host, it.shard.group, it.shard.version)))
+    });
+    earlier == later
+}
+
 impl Sighting {
+    /// Of a member that its host has yet to create.
+    pub(super) fn of_empty(host: NodeId, shard: Shard, incarnation: Incarnation) -> Self {
+        let (has_data, can_vote, is_replaced, is_confirmed) = (false, true, false, false);
+        let (memberships, last) = (Vec::new(), LogId::ORIGIN);
+        Self {
+            host,
+            shard,
+            incarnation,
+            memberships,
+            has_data,
+            can_vote,
+            is_replaced,
+            is_confirmed,
+            last,
+        }
+    }
+
     /// Whether it belongs to the shard that is being restored, and that an earlier call has founded.
     pub(super) fn is_founder_of(&self, new: Option<GroupId>, keys: &KeyRange) -> bool {
         Some(self.shard.group) == new && self.shard.keys == *keys && self.shard.history.is_none()
@@ -108,16 +135,18 @@ impl Seen<'_> {
         &self.latest.shard
     }
 
-    /// A quorum that has its data could elect a leader at any moment. A shard without a history is being founded.
+    /// A quorum could elect a voter that has the data at any moment. A shard without a history is being founded.
     fn is_live(&self) -> bool {
         let has_quorum = |membership: &Membership| {
             let is_pinned = |it: &Sighting| {
                 membership.incarnation(it.host).is_none_or(|own| own == it.incarnation)
             };
             let votes = |node| {
-                self.members.iter().any(|it| it.host == node && it.has_data && is_pinned(it))
+                self.members.iter().any(|it| it.host == node && it.can_vote && is_pinned(it))
             };
-            !membership.voters.is_empty() && membership.is_quorum(votes)
+            let may_lead =
+                |it: &&Sighting| it.has_data && membership.is_voter(it.host) && is_pinned(it);
+            self.members.iter().any(may_lead) && membership.is_quorum(votes)
         };
         self.members.iter().any(|it| it.is_confirmed)
             || self.latest.memberships.iter().any(has_quorum)

@@ -13,6 +13,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::answers::respond;
 use super::duties::{attend, send_notes};
+use super::format::ShardNote;
 use super::local::Local;
 use crate::unpoisoned::lock;
 
@@ -20,6 +21,8 @@ use crate::unpoisoned::lock;
 const ATTENDED_MAX: usize = 256;
 /// The members that one sweep looks at.
 const SWEPT_MAX: usize = 1_024;
+/// The replaced shards that one sweep names to each host.
+const ANNOUNCED_MAX: usize = 16;
 
 /// Runs until the host stops. The host waits for it, until `closing` is dropped.
 pub(super) async fn run(local: Arc<Local>, mut closing: watch::Receiver<()>) {
@@ -97,5 +100,29 @@ fn sweep(local: &Local, from: GroupId) -> GroupId {
             local.table().wake(group);
         }
     }
+    announce_replaced(local, members.iter().take(SWEPT_MAX).map(|it| it.0));
     members.get(SWEPT_MAX).map_or(GroupId(0), |next| next.0)
+}
+
+/// Tells all hosts of some of the shards that these have replaced. An old shard that has found a leader asks nobody.
+fn announce_replaced(local: &Local, groups: impl Iterator<Item = GroupId>) {
+    let mut names = Vec::new();
+    for group in groups {
+        let table = local.table();
+        let record = table.members.get(&group).map(|it| &it.record);
+        let replaced = record.into_iter().flat_map(|it| it.extension.replaced.iter());
+        names.extend(replaced.filter_map(|it| table.successor(it.history, &it.start)));
+    }
+    if names.len() > ANNOUNCED_MAX {
+        let first = lock(&local.parts.seeds).below(names.len() as u64);
+        names.rotate_left(usize::try_from(first).unwrap_or_default());
+    }
+    for (by, name) in names.into_iter().take(ANNOUNCED_MAX) {
+        let note = ShardNote::Replaced(by, name);
+        local
+            .hosts()
+            .into_iter()
+            .filter(|&it| local.is_connected(it))
+            .for_each(|it| local.send(it, &note));
+    }
 }

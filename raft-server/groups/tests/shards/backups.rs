@@ -1,13 +1,16 @@
 //! Routes, backups and drops.
 
+use std::fs;
+use std::sync::atomic::Ordering;
+
 use raft_core::{GroupId, NodeId};
 use raft_server_groups::shards::{
     Activity, KeyRange, LostRange, ShardBackup, ShardError, Upgrades,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::site::{LONG, Program, Site};
-use super::world::{LEFT, RIGHT};
+use super::world::{LEFT, RESERVE_BYTES, RIGHT, World};
 use crate::cluster::{PATIENCE, until, voters};
 
 const NEW: GroupId = GroupId(9);
@@ -47,7 +50,7 @@ async fn any_host_finds_a_key_without_waiting_for_an_outdated_or_silent_host() {
 
 #[tokio::test(start_paused = true)]
 async fn backup_during_splits_and_merges_restores_into_a_new_cluster() {
-    let (site, directory) =
+    let (mut site, directory) =
         (Site::with_two_shards(Program::Managed, 4).await, tempfile::tempdir().unwrap());
     let (large, id) = (vec![b'y'; 300 << 10], site.session(1, RIGHT).await);
     site.put(1, &large).await;
@@ -61,23 +64,26 @@ async fn backup_during_splits_and_merges_restores_into_a_new_cluster() {
             site.at(1).split(LEFT, at, None, PATIENCE).await.unwrap();
         }
     };
+    let backups = (0..12).map(|it| ([b'a' + 2 * it, b'!'], directory.path().join(it.to_string())));
     let back_up = async {
-        for number in 0..12 {
-            let (word, path) =
-                ([b'a' + 2 * number, b'!'], directory.path().join(number.to_string()));
+        for (word, path) in backups.clone() {
             site.put(2, &word).await;
             site.at(4).backup(&KeyRange::default(), Some(&path), PATIENCE).await.unwrap();
-            let new = restored(Program::Managed, &ShardBackup::open(&path).unwrap()).await;
-            for word in [&b"a"[..], b"m", b"z", &word, &large] {
-                assert_eq!(new.has(5, word).await, Some(true), "backup {number}");
-            }
-            assert!(new.execute(4, NEW, id, b"x").await.unwrap());
         }
     };
     tokio::select! {
         biased;
         () = reshape => {}
         () = back_up => {}
+    }
+    site.stop(&[1, 2, 3, 4]).await;
+    for (word, path) in backups {
+        let mut new = restored(Program::Managed, &ShardBackup::open(&path).unwrap()).await;
+        for word in [&b"a"[..], b"m", b"z", &word, &large] {
+            assert_eq!(new.has(5, word).await, Some(true), "{path:?}");
+        }
+        assert!(new.execute(4, NEW, id, b"x").await.unwrap());
+        new.stop(&[1, 2, 3, 4, 5]).await;
     }
 }
 
@@ -109,11 +115,31 @@ async fn range_without_a_leader_fails_the_backup() {
     let path = directory.path().join("backup");
     let failed = site.at(1).backup(&KeyRange::default(), Some(&path), LONG).await;
     assert!(matches!(&failed, Err(ShardError::NoOwner(keys)) if keys.start == b"m"), "{failed:?}");
+    let (shards, keys) = (site.at(1), KeyRange::new(b"", b"c"));
+    assert_eq!(shards.backup(&keys, Some(&path), LONG).await.unwrap().pieces()[0].keys, keys);
+    for (path, reason) in [(&*path, "exists already"), ("".as_ref(), "is empty")] {
+        let refused = shards.backup(&keys, Some(path), LONG).await.unwrap_err();
+        assert!(refused.to_string().contains(reason), "{refused}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_backup_is_found_before_it_is_needed() {
+    let (site, directory) =
+        (Site::with_two_shards(Program::Plain, 3).await, tempfile::tempdir().unwrap());
+    let path = directory.path().join("backup");
+    site.put(1, &vec![b'y'; 200 << 10]).await;
+    let backup = site.at(1).backup(&KeyRange::default(), Some(&path), LONG).await.unwrap();
+    backup.verify().unwrap();
+    let (file, other) = (path.join("shard-1"), fs::read(path.join("shard-0")).unwrap());
+    let mut flipped = fs::read(&file).unwrap();
+    flipped[150 << 10] ^= 1;
+    for contents in [flipped, other, Vec::new()] {
+        fs::write(&file, contents).unwrap();
+        backup.verify().unwrap_err();
+    }
+    fs::remove_file(path.join("pieces")).unwrap();
     assert!(ShardBackup::open(&path).unwrap_err().to_string().contains("has not ended"));
-    let again = site.at(1).backup(&KeyRange::new(b"", b"m"), Some(&path), LONG).await;
-    assert!(again.unwrap_err().to_string().contains("exists already"));
-    let part = site.at(1).backup(&KeyRange::new(b"", b"c"), None, LONG).await.unwrap();
-    assert_eq!(part.pieces()[0].keys, KeyRange::new(b"", b"c"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,12 +162,17 @@ async fn dropped_shard_has_no_data_and_does_not_fail_a_backup() {
     assert!(shards.locate(b"z", PATIENCE).await.unwrap().is_dropped);
     Site::let_time_pass().await;
     assert!(matches!(shards.merge(LEFT, b"m", PATIENCE).await, Err(ShardError::Unlike(LEFT))));
-    let new = restored(
-        Program::Managed,
-        &shards.backup(&KeyRange::default(), None, PATIENCE).await.unwrap(),
-    )
-    .await;
-    assert_eq!([new.has(4, b"a").await, new.has(4, b"z").await], [Some(true), Some(false)]);
+    let backup = shards.backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    let new = Site::running(Program::Managed, 1).await;
+    let restore = async |keys| {
+        new.at(1)
+            .restore(NEW, voters([1]), &LostRange::confirm_stopped(keys, []), &backup, PATIENCE)
+            .await
+    };
+    let mixed = restore(KeyRange::default()).await.unwrap_err();
+    assert!(mixed.to_string().contains("separate shards"), "{mixed}");
+    restore(keys).await.unwrap();
+    assert!(new.at(1).locate(b"z", PATIENCE).await.unwrap().is_dropped);
     shards.reopen(RIGHT, PATIENCE).await.unwrap();
     until("it runs", || site.host(3).group(RIGHT).is_some()).await;
     assert_eq!(site.has(3, b"z").await, Some(false));
@@ -154,4 +185,41 @@ async fn only_a_managed_shard_is_dropped() {
     let refused =
         site.at(1).drop_shard(LEFT, &KeyRange::new(b"", b"m"), PATIENCE).await.unwrap_err();
     assert!(refused.to_string().contains("open_managed"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_number_of_pieces_is_joined() {
+    let site = Site::with_two_shards(Program::Plain, 3).await;
+    let words = [b"x", b"w", b"v", b"u", b"t"];
+    for (word, child) in words.into_iter().zip(10..) {
+        site.split(1, RIGHT, word, GroupId(child)).await;
+    }
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    let new = restored(Program::Plain, &backup).await;
+    for word in words.into_iter().chain([b"a", b"m", b"z"]) {
+        assert_eq!(new.has(4, word).await, Some(true));
+    }
+}
+
+#[tokio::test]
+async fn backup_stops_no_member_whose_checkpoint_does_not_fit() {
+    let (world, word) = (World::new().await, vec![b'b'; 100 << 10]);
+    world.put(1, LEFT, &word).await.unwrap();
+    for node in 1..=3 {
+        world.expect(node, LEFT, &word).await;
+        world.run_short(node, RESERVE_BYTES / 4).await;
+    }
+    world.at(4).backup(&KeyRange::default(), None, LONG).await.unwrap();
+    for node in 1..=3 {
+        world.expect(node, LEFT, &word).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_that_sends_no_data_fails_the_backup_in_time() {
+    let site = Site::with_two_shards(Program::Plain, 4).await;
+    site.put(1, &vec![b'y'; 100 << 10]).await;
+    site.note_bytes_max.store(50 << 10, Ordering::Relaxed);
+    let failed = timeout(4 * LONG, site.at(4).backup(&KeyRange::default(), None, LONG)).await;
+    assert!(matches!(failed, Ok(Err(ShardError::Host(..)))), "{failed:?}");
 }

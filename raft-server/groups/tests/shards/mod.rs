@@ -5,6 +5,7 @@ mod deletion_log;
 mod last_copies;
 mod lost_disks;
 mod moves;
+mod observation;
 mod proofs;
 mod recovery;
 mod sessions;

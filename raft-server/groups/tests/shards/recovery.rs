@@ -1,8 +1,8 @@
 //! Shards that have lost their quorum.
 
 use raft_core::{Body, GroupId, NodeId};
-use raft_server_groups::Finding;
 use raft_server_groups::shards::{Activity, KeyRange, LostRange, ShardBackup, ShardError};
+use raft_server_groups::{Finding, GroupHost};
 
 use super::site::{LONG, Program, Site};
 use super::world::{LEFT, RIGHT};
@@ -79,6 +79,9 @@ async fn lost_shard_continues_from_its_survivor_and_its_old_members_stop() {
     site.stop(&[3]).await;
     site.start(&[3]).await;
     until_replaced(&site, 3, RIGHT).await;
+    let saved = site.at(3).salvage_replaced(RIGHT, None, PATIENCE).await.unwrap();
+    assert_eq!(saved.pieces(), backup.pieces());
+    site.at(3).salvage_replaced(LEFT, None, PATIENCE).await.unwrap_err();
     site.host(3).destroy(RIGHT).await.unwrap();
     site.shift(1, NEW, 6, 3).await;
     assert_eq!(site.has(3, b"y").await, Some(true));
@@ -120,6 +123,8 @@ async fn keys_that_may_have_an_owner_are_refused() {
     lose(&mut site, &[4, 5]).await;
     assert!(matches!(refusal(&site, from(b"m", &[4])).await, ShardError::Host(NodeId(5), _)));
     assert!(matches!(refusal(&site, from(b"c", &[4, 5])).await, ShardError::Owned(LEFT, _)));
+    let hasty = site.at(6).salvage(&from(b"m", &[4, 5]), None, LONG / 10).await.unwrap_err();
+    assert!(hasty.to_string().contains("allow at least"), "{hasty}");
     let cut = refusal(&site, from(b"t", &[4, 5])).await;
     assert!(cut.to_string().contains("from its first one on"), "{cut}");
     assert!(site.host(3).group(RIGHT).is_some() && site.host(6).groups().is_empty());
@@ -213,4 +218,67 @@ async fn survivors_of_unrelated_shards_are_not_compared() {
     lose(&mut site, &[4]).await;
     let backup = site.at(1).salvage(&from(b"m", &[4, 5, 6]), None, PATIENCE).await.unwrap();
     assert_eq!(backup.pieces()[0].shard.group, GroupId(3));
+}
+
+/// Host 3 has skipped the split by a snapshot. It votes as soon as it hears of the child, which then serves again.
+#[tokio::test(start_paused = true)]
+async fn shard_whose_quorum_includes_a_member_without_data_is_not_lost() {
+    let mut site = Site::running(Program::Plain, 4).await;
+    site.adjust = |it| {
+        let mut settings = GroupHost::settings();
+        settings.compaction.follower_bytes_max = 1;
+        it.settings(settings)
+    };
+    site.restart(&[1, 2, 3]).await;
+    site.found(LEFT, KeyRange::default(), &[1, 2, 3]).await;
+    let backup = site.at(4).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    lose(&mut site, &[3]).await;
+    site.split(1, LEFT, b"m", RIGHT).await;
+    Site::let_time_pass().await;
+    site.put(1, b"a").await;
+    for node in [1, 2] {
+        site.has(node, b"a").await;
+        site.member(node, LEFT).await.compact().await.unwrap();
+    }
+    site.drop_messages(|it| it.group == RIGHT);
+    lose(&mut site, &[1]).await;
+    site.start(&[3]).await;
+    until("it has skipped the split", || site.at(3).find(b"z").is_none()).await;
+    let refused = site.at(4).restore(NEW, voters([4]), &from(b"m", &[1]), &backup, PATIENCE).await;
+    assert!(matches!(refused, Err(ShardError::Owned(RIGHT, _))), "{refused:?}");
+    site.drop_messages(|_| false);
+    assert_eq!(site.has(3, b"m").await, Some(true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_shard_that_has_found_a_leader_stops_when_it_is_connected() {
+    let mut site = apart(Program::Plain).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    lose(&mut site, &[4, 5]).await;
+    restore(&site, &[6], &from(b"m", &[4, 5]), &backup).await;
+    until_replaced(&site, 3, RIGHT).await;
+    [4, 5].into_iter().for_each(|node| site.hub.cut(NodeId(node), NodeId(6)));
+    site.start(&[4, 5]).await;
+    site.put(4, b"y").await;
+    Site::let_time_pass().await;
+    site.hub.heal_all();
+    for node in [4, 5] {
+        until_replaced(&site, node, RIGHT).await;
+    }
+}
+
+/// The replaced member has the higher epoch.
+#[tokio::test(start_paused = true)]
+async fn replaced_member_is_salvaged_only_where_no_other_has_survived() {
+    let mut site = apart(Program::Plain).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    lose(&mut site, &[4, 5]).await;
+    restore(&site, &[6], &from(b"m", &[4, 5]), &backup).await;
+    until_replaced(&site, 3, RIGHT).await;
+    site.host(6).destroy(NEW).await.unwrap();
+    Site::let_time_pass().await;
+    site.found(GroupId(3), KeyRange::new(b"m", b"t"), &[1, 6]).await;
+    lose(&mut site, &[6]).await;
+    let backup = site.at(1).salvage(&from(b"m", &[4, 5, 6]), None, PATIENCE).await.unwrap();
+    assert!(backup.pieces().iter().map(|it| it.shard.group).eq([GroupId(3), RIGHT]), "{backup:?}");
 }

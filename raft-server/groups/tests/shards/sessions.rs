@@ -16,11 +16,7 @@ async fn versions(site: &Site, node: u64) -> [u32; 2] {
 
 async fn restart(site: &mut Site, program: Program, nodes: &[u64]) {
     site.program = program;
-    for &node in nodes {
-        site.stop(&[node]).await;
-        site.start(&[node]).await;
-        Site::let_time_pass().await;
-    }
+    site.restart(nodes).await;
 }
 
 async fn lead(site: &Site, node: u64, group: GroupId) {
@@ -42,6 +38,8 @@ async fn command_is_executed_once_across_a_split_a_move_a_restart_and_a_merge() 
     }
     let second = CommandId { serial: 2, ..first };
     let outdated = site.execute(2, LEFT, second, b"y").await;
+    assert!(matches!(outdated, Err(ShardError::WrongShard(LEFT))), "{outdated:?}");
+    let outdated = site.at(2).open_session(LEFT, KeyRange::single(b"y"), "web", LONG).await;
     assert!(matches!(outdated, Err(ShardError::WrongShard(LEFT))), "{outdated:?}");
     assert!(site.execute(2, RIGHT, second, b"y").await.unwrap());
     for group in [LEFT, RIGHT] {
@@ -77,7 +75,7 @@ async fn merged_session_covers_only_the_keys_of_its_side() {
 async fn shards_adopt_sessions_and_a_later_version_host_by_host() {
     let mut site = Site::with_two_shards(Program::Plain, 3).await;
     restart(&mut site, Program::Managed, &[1, 2]).await;
-    let early = site.at(1).open_session(LEFT, "web", LONG).await;
+    let early = site.at(1).open_session(LEFT, KeyRange::single(b"a"), "web", LONG).await;
     assert!(matches!(early, Err(ShardError::Command(CommandError::NotManaged))), "{early:?}");
     site.put(1, b"b").await;
     restart(&mut site, Program::Managed, &[3]).await;
@@ -141,4 +139,35 @@ async fn shard_agrees_on_a_version_only_after_its_move() {
     site.at(1).abort(LEFT, PATIENCE).await.unwrap();
     let member = site.member(1, LEFT).await;
     until("it switches", || member.machine_versions() == Some((2, 2))).await;
+}
+
+/// Its first attempt may still be on its way to the leader.
+#[tokio::test(start_paused = true)]
+async fn refusal_after_an_unknown_outcome_is_unknown() {
+    let site = Site::with_two_shards(Program::Managed, 3).await;
+    let id = site.session(1, RIGHT).await;
+    lead(&site, 1, RIGHT).await;
+    site.put(3, b"x").await;
+    site.drop_messages(|it| it.from == NodeId(3));
+    let (outcome, ()) = tokio::join!(site.execute(3, RIGHT, id, b"y"), async {
+        site.split(1, RIGHT, b"t", GroupId(9)).await;
+        lead(&site, 2, RIGHT).await;
+        site.drop_messages(|_| false);
+    });
+    assert!(outcome.as_ref().is_err_and(ShardError::may_take_effect), "{outcome:?}");
+}
+
+/// A program of release 0.1.3 was free to choose that name. Its members would skip every envelope.
+#[tokio::test(start_paused = true)]
+async fn program_that_states_a_version_of_its_own_neither_begins_nor_prevents_an_upgrade() {
+    let mut site = Site::with_two_shards(Program::Plain, 3).await;
+    site.adjust = |it| it.supports("state-machine", 1);
+    site.restart(&[1, 2, 3]).await;
+    restart(&mut site, Program::Managed, &[1]).await;
+    lead(&site, 1, LEFT).await;
+    Site::let_time_pass().await;
+    site.put(1, b"b").await;
+    assert_eq!(site.has(2, b"b").await, Some(true));
+    restart(&mut site, Program::Both(Upgrades::Automatic), &[1, 2, 3]).await;
+    assert_eq!(versions(&site, 2).await, [2, 2]);
 }

@@ -1,13 +1,15 @@
 //! Hosts with shards of words, in virtual time. A test stops them, and replaces their disks.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{GroupId, Identity, Incarnation, Message, NodeId};
-use raft_server_groups::GroupHost;
 use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards, Upgrades};
+use raft_server_groups::{GroupHost, GroupHostBuilder};
 use raft_server_node::typed::{CommandId, Upgrade, encode};
 use raft_server_node::{Consistency, NodeHandle, NodeTask, NodeThread, SimulatedHost};
 use raft_storage::{MemLogStore, MemSnapshotStores};
@@ -31,6 +33,10 @@ pub(super) struct Site {
     starts: u64,
     /// What the next start of a host runs.
     pub(super) program: Program,
+    /// What it changes in the builder of its host.
+    pub(super) adjust: fn(GroupHostBuilder) -> GroupHostBuilder,
+    /// Larger host messages are lost.
+    pub(super) note_bytes_max: Arc<AtomicUsize>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +73,18 @@ impl Site {
         let disks = (1..=count).map(disk).collect();
         let filter: Filter = Arc::new(Mutex::new(Box::new(|_| false)));
         let (hosts, inboxes) = Default::default();
-        let mut site = Self { hub: Hub::new(), disks, hosts, inboxes, filter, starts: 0, program };
+        let (hub, note_bytes_max) = (Hub::new(), Arc::new(AtomicUsize::new(usize::MAX)));
+        let mut site = Self {
+            hub,
+            disks,
+            hosts,
+            inboxes,
+            filter,
+            starts: 0,
+            program,
+            adjust: |it| it,
+            note_bytes_max,
+        };
         for node in 1..=count {
             site.start(&[node]).await;
         }
@@ -86,7 +103,8 @@ impl Site {
         let (incarnation, began, filter) = (*incarnation, Instant::now(), Arc::clone(&self.filter));
         let identity =
             Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(node), incarnation };
-        let inboxes = Arc::clone(&self.inboxes);
+        let (inboxes, bytes_max) = (Arc::clone(&self.inboxes), Arc::clone(&self.note_bytes_max));
+        let is_lost = Box::new(move |note: &Bytes| note.len() > bytes_max.load(Ordering::Relaxed));
         let builder = GroupHost::builder(identity)
             .simulated(self.starts, move |_| Virtual(began))
             .spread_leaders(false)
@@ -95,9 +113,9 @@ impl Site {
             .snapshots(snapshots.restarted())
             .connect(move |inbox| {
                 inboxes.lock().unwrap().insert(NodeId(node), Arc::clone(&inbox));
-                Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter, Box::new(|| false)))))
+                Ok(hub.join(NodeId(node), Arc::new(Filtered(inbox, filter, is_lost))))
             });
-        let host = builder.start().await.unwrap();
+        let host = (self.adjust)(builder).start().await.unwrap();
         let words = MemoryEngine::<Words>::new(&host);
         let shards = match self.program {
             Program::Plain => Shards::open(&host, words).await?,
@@ -115,6 +133,15 @@ impl Site {
         for node in nodes {
             self.inboxes.lock().unwrap().remove(&NodeId(*node));
             self.hosts.remove(node).unwrap().shutdown().await;
+        }
+    }
+
+    /// Restarts these hosts one by one.
+    pub(super) async fn restart(&mut self, nodes: &[u64]) {
+        for &node in nodes {
+            self.stop(&[node]).await;
+            self.start(&[node]).await;
+            Self::let_time_pass().await;
         }
     }
 
@@ -201,7 +228,8 @@ impl Site {
 
     /// The id of the first command in a new session.
     pub(super) async fn session(&self, node: u64, group: GroupId) -> CommandId<'static> {
-        let session = self.at(node).open_session(group, "web", LONG).await.unwrap();
+        let keys = self.at(node).describe(group, LONG).await.unwrap().keys;
+        let session = self.at(node).open_session(group, keys, "web", LONG).await.unwrap();
         CommandId { owner: "web", session, serial: 1 }
     }
 

@@ -73,6 +73,12 @@ impl BackupWriter {
     /// # Errors
     /// When it exists, or its directory does not.
     pub fn check_new(path: &Path) -> Result<(), BackupError> {
+        if path.as_os_str().is_empty() {
+            return Err(BackupError::file(
+                path,
+                &"the path of the backup is empty: name a new one",
+            ));
+        }
         if path.exists() {
             return Err(BackupError::file(path, &"it exists already: name another file"));
         }

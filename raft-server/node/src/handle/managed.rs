@@ -55,7 +55,7 @@ impl NodeHandle {
         owner: &str,
         time_max: Duration,
     ) -> Result<u64, CommandError> {
-        self.repeat(true, time_max, || self.open_session(owner)).await
+        self.repeat(true, time_max, || self.open_session(owner), |_| false).await
     }
 
     /// As [`execute`](Self::execute), and again while it is refused for a reason that passes. A command with an id is also
@@ -69,7 +69,20 @@ impl NodeHandle {
         command: &Bytes,
         time_max: Duration,
     ) -> Result<Bytes, CommandError> {
-        self.repeat(id.is_some(), time_max, || self.execute(id, command)).await
+        self.execute_or_be_refused(id, command, time_max, |_| false).await
+    }
+
+    /// As [`execute_within`](Self::execute_within), for a host whose state machine refuses commands by their outputs. Such an
+    /// output says nothing about an earlier attempt.
+    #[doc(hidden)]
+    pub async fn execute_or_be_refused(
+        &self,
+        id: Option<CommandId<'_>>,
+        command: &Bytes,
+        time_max: Duration,
+        is_refusal: fn(&Bytes) -> bool,
+    ) -> Result<Bytes, CommandError> {
+        self.repeat(id.is_some(), time_max, || self.execute(id, command), is_refusal).await
     }
 
     async fn repeat<T, F: Future<Output = Result<T, CommandError>>>(
@@ -77,12 +90,17 @@ impl NodeHandle {
         is_idempotent: bool,
         time_max: Duration,
         request: impl Fn() -> F,
+        is_refusal: fn(&T) -> bool,
     ) -> Result<T, CommandError> {
         let unknown = || ProposeError::Unknown { leader: self.leadership().leader }.into();
         let (mut attempts, mut may_be_executed) = (Attempts::within(time_max), false);
         loop {
             let outcome = timeout(attempts.left(), request()).await.map_err(|_| unknown())?;
-            if may_be_executed && matches!(outcome, Err(CommandError::SessionEnded)) {
+            let is_refused = outcome.as_ref().map_or_else(
+                |it| !matches!(it, CommandError::Node(_) | CommandError::OutputNotKept),
+                is_refusal,
+            );
+            if may_be_executed && is_refused {
                 return Err(unknown());
             }
             let Err(CommandError::Node(error)) = &outcome else { return outcome };

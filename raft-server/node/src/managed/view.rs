@@ -91,6 +91,11 @@ impl ManagedView {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// What this node states to the other members, whatever the program has stated under that name.
+    pub(crate) fn support(&self) -> (String, u64) {
+        (AGREEMENT.to_owned(), self.version_max.into())
+    }
+
     /// The highest version that this node makes the members agree on, if it leads.
     pub(crate) fn version_wanted(&self) -> u32 {
         let state = self.state();

@@ -21,7 +21,7 @@ use crate::encoding::decode;
 use crate::managed::envelope::{CommandId, MARK, Outcome, joined};
 use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
-use crate::managed::view::{AGREEMENT, ManagedView, OF_OUTPUTS};
+use crate::managed::view::{ManagedView, OF_OUTPUTS};
 use crate::source_io::{SourceReader, read_after_prefix};
 use crate::state_version::readable;
 
@@ -72,9 +72,8 @@ impl NodeBuilder {
     /// For a host whose state machine keeps the [record](crate::hosted::ManagedRecord) itself, as a shard does.
     #[must_use]
     pub fn managed_through(mut self, view: Arc<ManagedView>) -> Self {
-        let version_max = view.version_max.into();
         self.managed = Some(view);
-        self.supports(AGREEMENT, version_max)
+        self
     }
 }
 

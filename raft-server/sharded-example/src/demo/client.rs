@@ -1,4 +1,4 @@
-//! A client, which finds the shard of a key and a host of that shard.
+//! A client, which keeps the route of each key until it fails, and repeats writes in their sessions.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,10 +8,10 @@ use raft_server_node::BoxError;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::history::{Operation, Outcome};
-use crate::layout::{HOSTS, Layout, first_shards};
+use super::history::Operation;
+use crate::layout::{HOSTS, Layout};
 use crate::protocol::{Request, Response, receive, send};
-use crate::shard::{Key, Reply, Write, group_at};
+use crate::shard::{Key, Write};
 
 /// How long a request may take, with all its attempts.
 const TIME_MAX: Duration = Duration::from_secs(30);
@@ -21,43 +21,57 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Client {
     layout: Layout,
     rng: fastrand::Rng,
-    /// The shard to try for the keys from each key on. Redirects correct it.
-    shards: BTreeMap<Key, GroupId>,
+    routes: BTreeMap<Key, (GroupId, Vec<NodeId>)>,
+    /// The session of each key, and its next serial number.
+    sessions: BTreeMap<Key, (u64, u64)>,
     /// Those without a request in progress.
     connections: BTreeMap<NodeId, TcpStream>,
 }
 
 impl Client {
     pub(super) fn new(layout: Layout, rng: fastrand::Rng) -> Self {
-        let shards = first_shards().map(|keys| (keys.start, group_at(keys.start))).collect();
-        Self { layout, rng, shards, connections: BTreeMap::new() }
+        let (routes, sessions, connections) = Default::default();
+        Self { layout, rng, routes, sessions, connections }
     }
 
-    /// Writes a key, or reads it, at a random host and then at the next ones. A write with an unknown outcome is not repeated.
+    /// Writes a key exactly once, or reads it.
     pub(super) async fn operate(
         &mut self,
         key: Key,
         write: Option<Write>,
     ) -> Result<Operation, BoxError> {
-        let first_began = Instant::now();
-        let mut turn = self.rng.usize(..HOSTS.len());
+        let began = Instant::now();
         loop {
-            turn = (turn + 1) % HOSTS.len();
-            let host = HOSTS[turn];
-            let group = *self.shards.range(..=key).last().expect("a shard begins at 0").1;
-            let request =
-                write.map_or(Request::Get(group, key), |write| Request::Write(group, key, write));
-            let began = Instant::now();
-            let response = self.attempt(host, request).await;
-            if let Response::Reply(Reply::Record(record)) = response {
-                let outcome = Some(Outcome { record, host, ended: Instant::now() });
-                return Ok(Operation { key, write, began, outcome });
-            } else if let (Response::Unknown, Some(_)) = (&response, write) {
-                return Ok(Operation { key, write, began, outcome: None });
-            } else if let Response::Reply(Reply::Redirect(group)) = response {
-                self.shards.insert(key, group);
+            let route = self.routes.get(&key);
+            let hosts = route.map_or(&HOSTS[..], |it| &it.1);
+            let host = hosts[self.rng.usize(..hosts.len())];
+            let request = match (route, write, self.sessions.get(&key)) {
+                (None, ..) => Request::Locate(key),
+                (Some(&(group, _)), None, _) => Request::Get(group, key),
+                (Some(&(group, _)), Some(_), None) => Request::Open(group, key),
+                (Some(&(group, _)), Some(write), Some(&id)) => {
+                    Request::Write(group, key, write, id)
+                }
+            };
+            match self.attempt(host, request).await {
+                Ok(Response::Route(group, hosts)) => _ = self.routes.insert(key, (group, hosts)),
+                Ok(Response::Session(session)) => _ = self.sessions.insert(key, (session, 1)),
+                Ok(Response::Record(record)) => {
+                    self.sessions.entry(key).and_modify(|(_, serial)| *serial += 1);
+                    return Ok(Operation {
+                        key,
+                        write,
+                        record,
+                        host,
+                        began,
+                        ended: Instant::now(),
+                    });
+                }
+                failed => {
+                    self.routes.remove(&key);
+                    pause(began, host, request, &failed).await?;
+                }
             }
-            pause(first_began, host, request, &response).await?;
         }
     }
 
@@ -69,36 +83,27 @@ impl Client {
     ) -> Result<Response, BoxError> {
         let began = Instant::now();
         loop {
-            let response = self.attempt(host, request).await;
-            if !matches!(response, Response::Again(_) | Response::Unknown) {
-                return Ok(response);
+            match self.attempt(host, request).await {
+                failed @ (Ok(Response::Failed(_)) | Err(_)) => {
+                    pause(began, host, request, &failed).await?
+                }
+                done => return done,
             }
-            pause(began, host, request, &response).await?;
         }
     }
 
-    async fn attempt(&mut self, host: NodeId, request: Request) -> Response {
-        let mut stream = match self.connect(host).await {
-            Ok(stream) => stream,
-            Err(error) => return Response::Again(error.to_string()),
-        };
+    async fn attempt(&mut self, host: NodeId, request: Request) -> Result<Response, BoxError> {
         let exchange = async {
+            let mut stream = match self.connections.remove(&host) {
+                Some(stream) => stream,
+                None => TcpStream::connect(self.layout.client_address(host)).await?,
+            };
             send(&mut stream, &request).await?;
-            receive(&mut stream).await
+            let response = receive(&mut stream).await?;
+            self.connections.insert(host, stream);
+            Ok(response)
         };
-        let Ok(Ok(response)) = timeout(ATTEMPT_TIME_MAX, exchange).await else {
-            return Response::Unknown;
-        };
-        self.connections.insert(host, stream);
-        response
-    }
-
-    async fn connect(&mut self, host: NodeId) -> Result<TcpStream, BoxError> {
-        if let Some(stream) = self.connections.remove(&host) {
-            return Ok(stream);
-        }
-        Ok(timeout(ATTEMPT_TIME_MAX, TcpStream::connect(self.layout.client_address(host)))
-            .await??)
+        timeout(ATTEMPT_TIME_MAX, exchange).await?
     }
 }
 
@@ -107,10 +112,10 @@ async fn pause(
     began: Instant,
     host: NodeId,
     request: Request,
-    response: &Response,
+    failed: &Result<Response, BoxError>,
 ) -> Result<(), BoxError> {
     if began.elapsed() > TIME_MAX {
-        return Err(format!("{request:?} has timed out; host {host} responds {response:?}").into());
+        return Err(format!("{request:?} has timed out; host {host} responds {failed:?}").into());
     }
     sleep(RETRY_INTERVAL).await;
     Ok(())

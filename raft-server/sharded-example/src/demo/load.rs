@@ -52,11 +52,11 @@ impl Load {
                 format!("no progress: unread {unread:?}, unwritten {unwritten:?}, idle {idle:?}")
             })??;
             self.history.push(operation);
-            let Some(outcome) = operation.outcome.filter(|_| operation.began > since) else {
+            if operation.began < since {
                 continue;
-            };
+            }
             successes += 1;
-            idle.remove(&outcome.host);
+            idle.remove(&operation.host);
             if operation.has_written() {
                 unwritten.remove(&operation.key);
             } else if operation.write.is_none() {
@@ -66,7 +66,7 @@ impl Load {
         Ok(())
     }
 
-    /// Lets each client end its operation: the history needs every write that may have taken effect.
+    /// Lets each client end its operation: the history needs every write.
     pub(super) async fn stop(mut self) -> Result<Vec<Operation>, BoxError> {
         drop(self.running);
         while let Some(operation) = self.operations.recv().await {
@@ -89,8 +89,8 @@ async fn run_client(
         let compare_and_set = Write { if_version: versions.get(&key).copied(), ..put };
         let write = [None, Some(put), Some(compare_and_set)][rng.usize(..3)];
         let operation = client.operate(key, write).await;
-        if let Ok(Operation { outcome: Some(outcome), .. }) = operation {
-            versions.insert(key, outcome.record.version);
+        if let Ok(Operation { record, .. }) = operation {
+            versions.insert(key, record.version);
         }
         // This fails only when the load is dropped, which also ends the loop.
         let _ = operations.send(operation).await;

@@ -5,7 +5,5 @@ mod history;
 mod load;
 mod processes;
 mod steps;
-mod upgrade;
 
 pub(crate) use steps::run;
-pub(crate) use upgrade::upgrade;

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -22,16 +21,14 @@ pub(super) struct Process(Child);
 impl Process {
     /// Returns when the host serves clients. `last` are its last arguments.
     pub(super) async fn start(
-        program: &Path,
         layout: &Layout,
         node: NodeId,
         last: &[&str],
     ) -> Result<Self, BoxError> {
-        let mut command = Command::new(program);
+        let mut command = Command::new(std::env::current_exe()?);
         command.arg("host").arg(&layout.directory).args([layout.ip.to_string(), node.to_string()]);
         command.args(last);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut process = Self(child.map_err(|error| format!("{}: {error}", program.display()))?);
+        let mut process = Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
         let output = BufReader::new(process.0.stdout.take().expect("the output is a pipe"));
         match timeout(START_TIME_MAX, spawn_blocking(|| output.lines().next())).await {
             Ok(Ok(Some(Ok(line)))) if line == READY => Ok(process),

@@ -1,7 +1,6 @@
 //! The steps of the demo.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use futures_util::future::try_join_all;
 use raft_core::{ClusterId, NodeId};
@@ -18,24 +17,11 @@ use crate::protocol::{Request, Response};
 use crate::shard::{Key, Write, group_at};
 
 const NEIGHBOUR: Key = 6_000;
-pub(super) const PARENT: Key = 7_000;
-pub(super) const CHILD: Key = 7_500;
+const PARENT: Key = 7_000;
+const CHILD: Key = 7_500;
 
 /// The seed determines what the clients request, but not the timing.
 pub(crate) async fn run(seed: u64) -> Result<(), BoxError> {
-    let program = std::env::current_exe()?;
-    under_load(seed, &program, async |layout, processes, client, load| {
-        change_under_load(&program, layout, processes, client, load).await
-    })
-    .await
-}
-
-/// Starts the founders with a program, makes a change while clients run, and checks their history.
-pub(super) async fn under_load(
-    seed: u64,
-    program: &Path,
-    change: impl AsyncFnOnce(&Layout, &mut Vec<Process>, &mut Client, &mut Load) -> Result<(), BoxError>,
-) -> Result<(), BoxError> {
     say(&format!("seed {seed}"));
     let mut rng = fastrand::Rng::with_seed(seed);
     let directory = tempfile::tempdir()?;
@@ -43,8 +29,7 @@ pub(super) async fn under_load(
     let layout = Layout { directory: directory.path().into(), ip: own_loopback_address() };
     let mut client = Client::new(layout.clone(), rng.fork());
     let mut processes =
-        try_join_all(FOUNDERS.map(|node| Process::start(program, &layout, node, &["create"])))
-            .await?;
+        try_join_all(FOUNDERS.map(|node| Process::start(&layout, node, &["create"]))).await?;
 
     let mut history = Vec::new();
     for keys in first_shards() {
@@ -53,7 +38,7 @@ pub(super) async fn under_load(
     }
     say(&format!("3 hosts run {} shards; each shard has taken a write", history.len()));
     let mut load = Load::start(&layout, &mut rng);
-    let outcome = change(&layout, &mut processes, &mut client, &mut load).await;
+    let outcome = change_under_load(&layout, &mut processes, &mut client, &mut load).await;
     explain(&mut client, &HOSTS[..processes.len()]).await;
     outcome?;
     history.extend(load.stop().await?);
@@ -69,7 +54,6 @@ pub(super) async fn under_load(
 }
 
 async fn change_under_load(
-    program: &Path,
     layout: &Layout,
     processes: &mut Vec<Process>,
     client: &mut Client,
@@ -84,7 +68,7 @@ async fn change_under_load(
     load.expect_progress(&FOUNDERS).await?;
     say(&format!("split shard {parent}: the keys from {CHILD} on are in shard {child}"));
 
-    processes.push(Process::start(program, layout, four, &[]).await?);
+    processes.push(Process::start(layout, four, &[]).await?);
     client.manage(two, Request::Move { group: child, from: one, to: four }).await?;
     client.manage(one, Request::Destroy(child)).await?;
     load.expect_progress(&HOSTS).await?;
@@ -95,7 +79,7 @@ async fn change_under_load(
     load.expect_progress(&[one, three, four]).await?;
     say(&format!("killed host {two}; the others serve all these keys"));
 
-    processes.push(Process::start(program, layout, two, &[]).await?);
+    processes.push(Process::start(layout, two, &[]).await?);
     load.expect_progress(&HOSTS).await?;
     say(&format!("restarted host {two}; it serves again"));
 
@@ -120,7 +104,6 @@ async fn explain(client: &mut Client, hosts: &[NodeId]) {
 fn report(history: &[Operation]) -> Result<(), BoxError> {
     history::check(history)?;
     let all = history.len();
-    let unknown = history.iter().filter(|operation| operation.outcome.is_none()).count();
-    say(&format!("the history is linearizable: {all} operations, {unknown} with unknown outcomes"));
+    say(&format!("the history is linearizable: {all} operations, and each write took effect once"));
     Ok(())
 }

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::{requests, shards};
 use crate::layout::{HOSTS, Layout};
 use crate::output::{READY, say};
-use crate::protocol::{receive, send};
+use crate::protocol::{Response, receive, send};
 
 /// The distances from the client port.
 const OPERATOR_PORT_OFFSET: u16 = 100;
@@ -82,6 +82,7 @@ async fn serve(mut stream: TcpStream, host: &GroupHost) -> Result<(), BoxError> 
     loop {
         let request = timeout(CLIENT_SILENCE_MAX, receive(&mut stream)).await??;
         let response = requests::respond(host, request).await;
+        let response = response.unwrap_or_else(|error| Response::Failed(error.to_string()));
         timeout(CLIENT_SILENCE_MAX, send(&mut stream, &response)).await??;
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use futures_util::future::try_join_all;
 use raft_core::{Membership, NodeId};
-use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards};
+use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardError, Shards, Upgrades};
 use raft_server_groups::{GroupError, GroupHost};
 
 use crate::layout::{FOUNDERS, first_shards};
@@ -15,7 +15,8 @@ pub(super) async fn open(host: &GroupHost) -> Result<Shards, ShardError> {
     if let Some(shards) = Shards::of(host) {
         return Ok(shards);
     }
-    let shards = Shards::open(host, MemoryEngine::<Records>::new(host)).await?;
+    let shards =
+        Shards::open_managed(host, MemoryEngine::<Records>::new(host), Upgrades::Automatic).await?;
     shards.recover().await.failed.pop().map_or(Ok(shards), |(_, error)| Err(error.into()))
 }
 
