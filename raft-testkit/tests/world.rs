@@ -17,16 +17,23 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
     let statistics = WorldSwarm::of_seeds(0..32).run();
     for kind in [
         "admissions of successors",
+        "commands repeated at another shard",
         "damaged logs that were refused",
         "deletions on advice",
+        "dropped shards",
         "machines of earlier clusters",
         "merges",
         "moves",
         "questions after a fault",
+        "recoveries from a disaster",
+        "refused recoveries",
         "repeated commands",
         "replacements by a healthy quorum",
         "reports of members in trouble",
+        "restored backups",
+        "restored salvages",
         "splits",
+        "upgrades",
     ] {
         assert!(statistics.count(kind) > 0, "no {kind} in\n{statistics}");
     }

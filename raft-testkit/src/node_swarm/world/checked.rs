@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StorageFailure};
+use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateDigest, StorageFailure};
 use raft_core::{GroupId, LogId, LogIndex, NodeId};
 use raft_server_groups::shards::{
     KeyRange, ManagedEngine, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
 };
-use raft_server_node::typed::{EncodingError, Upgrade, Versioned};
+use raft_server_node::typed::EncodingError;
 
-use super::engines::{LaterLists, Lists};
 use super::ledger::{Ledger, ONE_OWNER};
 use crate::simulation::{Machine, SIMULATED_FAULT};
 
@@ -24,7 +23,7 @@ pub(super) struct EngineUser {
     pub(super) needs_restart: AtomicBool,
 }
 
-pub(super) struct CheckedEngine(pub(super) Box<dyn ShardEngine>, pub(super) Arc<EngineUser>);
+pub(super) struct CheckedEngine<E>(pub(super) E, pub(super) Arc<EngineUser>);
 
 /// With the keys of its shard, if it has executed a command since they have last changed.
 struct CheckedMachine(Box<dyn ShardMachine>, Arc<EngineUser>, GroupId, Option<KeyRange>);
@@ -53,7 +52,7 @@ impl EngineUser {
     }
 }
 
-impl ShardEngine for CheckedEngine {
+impl<E: ShardEngine> ShardEngine for CheckedEngine<E> {
     fn list(&self) -> Result<Vec<GroupId>, StorageFailure> {
         self.0.list()
     }
@@ -73,17 +72,21 @@ impl ShardEngine for CheckedEngine {
             .log(format_args!("host {} removes shard {group} with {keys:?}", self.1.node));
         self.1.write(20, || self.0.remove(group, keys))
     }
+
+    fn scratch(&self) -> Result<Box<dyn ShardEngine>, StorageFailure> {
+        self.0.scratch()
+    }
 }
 
-impl ManagedEngine for CheckedEngine {
-    const VERSION_MAX: u32 = 2;
+impl<E: ManagedEngine> ManagedEngine for CheckedEngine<E> {
+    const VERSION_MAX: u32 = E::VERSION_MAX;
 
     fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
-        Upgrade::<Lists, LaterLists>::check(version, command)
+        E::check(version, command)
     }
 
-    fn capture_empty(_: u32) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        Err(StorageFailure::of("the world drops no shard"))
+    fn capture_empty(version: u32) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        E::capture_empty(version)
     }
 }
 
@@ -157,5 +160,9 @@ impl ShardMachine for CheckedMachine {
 
     fn kept_output(&mut self, index: LogIndex) -> Option<Bytes> {
         self.0.kept_output(index)
+    }
+
+    fn state_digest(&mut self, keys: &KeyRange) -> Result<Option<StateDigest>, StorageFailure> {
+        if self.1.ledger.setup.is_managed { self.0.state_digest(keys) } else { Ok(None) }
     }
 }

@@ -17,7 +17,7 @@ use crate::history::{Operation, Seen};
 
 /// More would keep a narrow link busy for longer than the rules wait.
 const LARGE_COMMANDS_MAX: u64 = 8;
-const SESSION_ATTEMPTS: usize = 4;
+pub(super) const SESSION_ATTEMPTS: usize = 4;
 const OWNER: &str = "client";
 
 /// Reads and writes for as long as the run lasts. Some requests go to any shard, as with an outdated directory.

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StorageFailure};
 use raft_core::{GroupId, LogId, LogIndex};
 use raft_server_groups::shards::{
-    KeyRange, MemoryShard, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
+    KeyRange, ManagedEngine, MemoryShard, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
 };
-use raft_server_node::typed::{TypedMachine, decode, encode};
+use raft_server_node::typed::{EncodingError, TypedMachine, Upgrade, Versioned, decode, encode};
 use serde::{Deserialize, Serialize};
 
 /// The keys are the single bytes below this.
@@ -162,6 +162,22 @@ impl ShardEngine for SharedEngine {
             it.upgraded.remove(&group);
         });
         Ok(())
+    }
+
+    fn scratch(&self) -> Result<Box<dyn ShardEngine>, StorageFailure> {
+        Ok(Box::new(Self::default()))
+    }
+}
+
+impl ManagedEngine for SharedEngine {
+    const VERSION_MAX: u32 = LaterLists::STATE_VERSION;
+
+    fn check(version: u32, command: &[u8]) -> Result<(), EncodingError> {
+        Upgrade::<Lists, LaterLists>::check(version, command)
+    }
+
+    fn capture_empty(_: u32) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        Ok(Box::new(encode(&Lists::default()).map_err(StorageFailure::of)?))
     }
 }
 

@@ -28,7 +28,7 @@ const COMMAND_TIME: Duration = Duration::from_millis(40);
 
 pub(super) struct Ledger {
     pub(super) shared: Arc<Shared>,
-    setup: Setup,
+    pub(super) setup: Setup,
     /// By key.
     pub(super) histories: Vec<History>,
     /// Notified when a group commits in a new term.

@@ -1,4 +1,4 @@
-//! What an operator does with managed shards while the faults go on.
+//! What an operator does with managed groups and shards while the faults go on.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use super::clients::any_key;
 use super::engines::KEYS;
 use super::state::World;
 
-/// Upgrades single shards, and backs up all of them from any host.
-pub(super) async fn operate_shards(world: Arc<World>) {
+/// Upgrades single groups and shards, and backs up all shards from any host.
+pub(super) async fn operate(world: Arc<World>) {
     let time_max = world.setup.response_time_max();
     while !world.shared.faults_ended() {
         sleep(world.shared.millis(1..2_000)).await;
@@ -20,7 +20,10 @@ pub(super) async fn operate_shards(world: Arc<World>) {
                 drop(timeout(4 * time_max, back_up(&world, &shards)).await);
             }
         } else if let Some(leader) = world.leader(key).and_then(|it| world.member(it, key)) {
-            drop(leader.upgrade(time_max).await);
+            let has_both = leader.machine_versions() == Some((1, 2));
+            if leader.upgrade(time_max).await.is_ok() && has_both {
+                world.count("upgrades");
+            }
         }
     }
 }

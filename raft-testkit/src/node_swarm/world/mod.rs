@@ -1,12 +1,13 @@
 //! Random runs whose seed draws the deployment too, and in which every fault and every order applies to each.
 //!
 //! A `plan` has a `setup` and steps of some `kinds`. `programs` run on the machines of its `state`, and write what they do
-//! into the `ledger` and the `facts`. `truth`, `progress` and `aftermath` have the rules. A plan may choose one of the
+//! into the `ledger` and the `facts`. `truth`, `progress`, `aftermath` and `disaster` have the rules. A plan may choose one of the
 //! other `runners` instead.
 
 mod aftermath;
 mod checked;
 mod clients;
+mod disaster;
 mod engines;
 mod facts;
 mod faults;

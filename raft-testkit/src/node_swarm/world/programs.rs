@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft_core::{Config, GroupId, Identity, Membership, NodeId};
-use raft_server_groups::shards::{KeyRange, MemoryEngine, ShardEngine, Shards, Upgrades};
+use raft_server_groups::shards::{
+    KeyRange, ManagedEngine, MemoryEngine, ShardError, Shards, Upgrades,
+};
 use raft_server_groups::{
     GroupError, GroupHost, GroupMachine, HostEvent, HostEvents, Recovery, Start,
 };
@@ -135,18 +137,12 @@ impl Program {
         if world.shared.one_in(2) {
             engine.lose_unsynced();
         }
-        let engine: Box<dyn ShardEngine> = if world.setup.shares_engine {
-            Box::new(engine)
+        let shards = if world.setup.shares_engine {
+            self.open(&host, engine, &user).await?
         } else if world.setup.is_managed {
-            Box::new(MemoryEngine::<Upgrade<Lists, LaterLists>>::new(&host))
+            self.open(&host, MemoryEngine::<Upgrade<Lists, LaterLists>>::new(&host), &user).await?
         } else {
-            Box::new(MemoryEngine::<Lists>::new(&host))
-        };
-        let engine = CheckedEngine(engine, Arc::clone(&user));
-        let shards = if world.setup.is_managed {
-            Shards::open_managed(&host, engine, Upgrades::OnCommand).await?
-        } else {
-            Shards::open(&host, engine).await?
+            self.open(&host, MemoryEngine::<Lists>::new(&host), &user).await?
         };
         world.machines.place(node).process = Some(Process::Shards(host.clone(), shards.clone()));
         if let Some(founders) = self.founders() {
@@ -161,6 +157,20 @@ impl Program {
             {
                 return Ok(());
             }
+        }
+    }
+
+    async fn open(
+        &self,
+        host: &GroupHost,
+        engine: impl ManagedEngine,
+        user: &Arc<EngineUser>,
+    ) -> Result<Shards, ShardError> {
+        let engine = CheckedEngine(engine, Arc::clone(user));
+        if self.world.setup.is_managed {
+            Shards::open_managed(host, engine, Upgrades::OnCommand).await
+        } else {
+            Shards::open(host, engine).await
         }
     }
 
@@ -268,7 +278,9 @@ impl Program {
 
     fn machine(&self, group: GroupId) -> GroupMachine {
         if self.world.setup.is_managed {
-            GroupMachine::managed(Managed::new(self.lists(group)))
+            let both = Upgrade::<Lists, LaterLists>::new(Lists::default());
+            let both = Port::new(&self.harness(group), Some(both));
+            GroupMachine::managed(Managed::new(both).upgrade_on_command(true))
         } else {
             GroupMachine::plain(self.lists(group))
         }

@@ -7,15 +7,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::plan::WorldPlan;
-use super::setup::Deployment;
 use super::state::World;
 use super::statistics::WorldStatistics;
-use super::{aftermath, clients, faults, founding, managed, orders, progress, truth};
+use super::{aftermath, clients, disaster, faults, founding, managed, orders, progress, truth};
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
 
 /// More than any run takes.
-const RUN_MAX: Duration = Duration::from_secs(1_200);
+const RUN_MAX: Duration = Duration::from_secs(2_000);
 const FOUNDING_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// How a run ended.
@@ -65,8 +64,8 @@ async fn carry_out(world: &Arc<World>, plan: &WorldPlan) {
     if plan.setup.has_leases {
         tokio::spawn(world.task(clients::read_at_deposed_leaders(Arc::clone(world))));
     }
-    if plan.setup.is_managed && plan.setup.deployment == Deployment::Shards {
-        tokio::spawn(world.task(managed::operate_shards(Arc::clone(world))));
+    if plan.setup.is_managed {
+        tokio::spawn(world.task(managed::operate(Arc::clone(world))));
     }
     for node in world.machines.ids() {
         tokio::spawn(world.task(orders::maintain(Arc::clone(world), node)));
@@ -91,7 +90,9 @@ async fn carry_out(world: &Arc<World>, plan: &WorldPlan) {
         world.shared.end_faults();
         progress::check(world, plan, lasting).await;
     }
-    if aftermath::settle(world).await.is_some() && plan.setup.is_mild {
-        aftermath::time_split(world).await;
+    match aftermath::settle(world).await {
+        Some(()) if plan.setup.is_mild => _ = aftermath::time_split(world).await,
+        Some(()) if plan.setup.has_disaster => _ = disaster::strike(world).await,
+        Some(()) | None => {}
     }
 }

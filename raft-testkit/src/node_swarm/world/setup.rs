@@ -87,9 +87,12 @@ pub(super) struct Setup {
     pub(super) is_overloaded: bool,
     /// Whether the clients pause for long, so that groups sleep.
     pub(super) is_quiet: bool,
-    /// Whether the groups or shards of hosts have sessions. Shards are then also upgraded, located and backed up.
+    /// Whether the groups or shards of hosts have sessions, and are upgraded. Shards are then also backed up.
     #[serde(default)]
     pub(super) is_managed: bool,
+    /// Whether shards lose their quorums in the end, and are recovered.
+    #[serde(default)]
+    pub(super) has_disaster: bool,
 }
 
 impl Deployment {
@@ -132,6 +135,7 @@ impl Setup {
             is_overloaded,
             is_quiet: !is_overloaded && prng.one_in(2),
             is_managed: false,
+            has_disaster: deployment == Deployment::Shards,
         };
         // Without a draw of its own, so that each seed keeps its faults.
         Self { is_managed: has_hosts && setup.election_millis.is_multiple_of(3), ..setup }
@@ -155,6 +159,7 @@ impl Setup {
             is_overloaded: false,
             is_quiet: false,
             is_managed: false,
+            has_disaster: false,
             ..Self::draw(Deployment::Shards, prng)
         }
     }

@@ -52,6 +52,13 @@ pub(super) async fn watch(world: &World) {
             }
             check_deletions(world, node, &process);
             check_incarnations(world, node, &process);
+            for member in process.members() {
+                if let Some(found) = member.divergences().borrow().first() {
+                    world
+                        .shared
+                        .violate("members have equal digests", &format!("node {node}: {found:?}"));
+                }
+            }
             if let Some(work) = world.machines.get(node).skipped_work() {
                 world.shared.violate(
                     "a skipped review would have done nothing",
