@@ -2,15 +2,18 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use raft_core::{ClusterId, NodeId};
+use futures_util::future::try_join_all;
+use raft_core::{ClusterId, MembershipChange, NodeId, Priority};
+use raft_server::NodeHandle;
 use raft_server::certificates::{Authority, Validity};
 use raft_server::loopback_ports::LoopbackPorts;
 use raft_server::service::config::{self, Config, ConfigError, ProgramKind};
 use raft_server::service::{
-    Action, Client, ClientConfig, Error, Running, Service, Surroundings, TlsFiles, TlsIdentity,
-    TypedClient,
+    Action, Client, ClientConfig, Consistency, Error, Running, Service, Surroundings, TlsFiles,
+    TlsIdentity, TypedClient,
 };
 use raft_server::typed::{InMemory, RequestTypes, TypedMachine};
 use raft_transport_quic::tls::PeerIdentity;
@@ -26,6 +29,8 @@ struct Sum(usize);
 enum Command {
     Add(usize),
     Nested(Box<Self>),
+    /// Adds another number at each member.
+    Diverge,
 }
 
 impl TypedMachine for Sum {
@@ -35,7 +40,12 @@ impl TypedMachine for Sum {
     type Answer = String;
 
     fn execute(&mut self, command: Command) -> usize {
-        self.0 += if let Command::Add(number) = command { number } else { 0 };
+        static EXECUTIONS: AtomicUsize = AtomicUsize::new(0);
+        self.0 += match command {
+            Command::Add(number) => number,
+            Command::Nested(_) => 0,
+            Command::Diverge => EXECUTIONS.fetch_add(1, Ordering::Relaxed),
+        };
         self.0
     }
 
@@ -112,6 +122,19 @@ impl Site {
         );
         std::fs::write(&path, text).unwrap();
         Ok(config::load_for(kind, Default::default(), Some(&path))?.0)
+    }
+
+    /// Those of two founders. The second one has these ports.
+    fn pair(&self, kind: ProgramKind, further: &str, ports: &LoopbackPorts) -> [Config; 2] {
+        let mut first = self.config(kind, further).unwrap();
+        let [peer, client] = Vec::from_iter(ports.udp())[..] else { panic!("two ports") };
+        first.members.push(format!("2={peer}/{client}").parse().unwrap());
+        let mut second = first.clone();
+        (second.node, second.data_dir) = (NodeId(2), self.directory.path().join("second"));
+        (second.listen.peer, second.listen.client) = (peer, Some(client));
+        second.tls =
+            Some(self.issue("second", &PeerIdentity::Node { cluster: CLUSTER, node: second.node }));
+        [first, second]
     }
 
     async fn start(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
@@ -208,7 +231,7 @@ async fn routes_in_another_server_have_the_metric_of_every_alert() {
 
     let sum = site.client::<Sum>("web");
     sum.propose(&Command::Add(200 << 10)).await.unwrap();
-    futures_util::future::try_join_all((0..20).map(|_| sum.read(&1))).await.unwrap();
+    try_join_all((0..20).map(|_| sum.read(&1))).await.unwrap();
     let mut page = String::new();
     stream.write_all(b"GET /raft/metrics HTTP/1.0\r\n\r\n").await.unwrap();
     stream.read_to_string(&mut page).await.unwrap();
@@ -265,14 +288,8 @@ async fn witness_opens_no_state_machine_and_its_clients_reach_the_full_member() 
     let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
     let roles =
         "roles = [{ clients = ['web'], command = true }, { clients = ['ops'], administer = true }]";
-    let mut witness = site.config(ProgramKind::Typed, roles).unwrap();
-    let [peer, client] = Vec::from_iter(ports.udp())[..] else { panic!("two ports") };
-    witness.members.push(format!("2={peer}/{client}").parse().unwrap());
-    witness.witnesses = vec![1];
-    let mut full = witness.clone();
-    (full.node, full.data_dir) = (NodeId(2), site.directory.path().join("full"));
-    (full.listen.peer, full.listen.client) = (peer, Some(client));
-    full.tls = Some(site.issue("full", &PeerIdentity::Node { cluster: CLUSTER, node: full.node }));
+    let [mut witness, mut full] = site.pair(ProgramKind::Typed, roles, &ports);
+    (witness.witnesses, full.witnesses) = (vec![1], vec![1]);
     let unopened = Service::<InMemory<Sum>>::new(|_| Err("it is opened".into()));
     let _witness = unopened.start(witness, Surroundings::default()).await.unwrap();
     let _full = service().start(full, Surroundings::default()).await.unwrap();
@@ -307,4 +324,51 @@ async fn task_that_fails_or_panics_is_a_problem_of_a_node_that_keeps_serving() {
     }
     let problems = running.node.problems().await;
     assert!(problems.len() == 2 && problems.iter().all(|it| !it.kind.fails_readiness()));
+}
+
+const LEASES: &str = "lease = true";
+
+/// Reads at both members, and asserts that their leader has a lease.
+async fn assert_lease(nodes: [&NodeHandle; 2]) {
+    let mut has_lease = false;
+    for node in nodes {
+        node.wait_for_leader(Duration::from_secs(60)).await.unwrap();
+        node.read_barrier(raft_core::ReadConsistency::Leased).await.unwrap();
+        has_lease |= node.status().await.raft.lease_end.is_some();
+    }
+    assert!(has_lease);
+}
+
+#[tokio::test]
+async fn members_of_a_service_have_leases_and_compare_digests() {
+    let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
+    let configs = site.pair(ProgramKind::Typed, LEASES, &ports);
+    let members =
+        try_join_all(configs.map(|it| service().start(it, Surroundings::default()))).await.unwrap();
+    let (sum, node) = (site.client::<Sum>("web"), &members[0].node);
+    sum.propose(&Command::Add(2)).await.unwrap();
+    assert_eq!(sum.read_with(&1, Consistency::Leased).await.unwrap(), "xx");
+    assert_lease([node, &members[1].node]).await;
+    sum.propose(&Command::Diverge).await.unwrap();
+    let (change, time_max) = (
+        MembershipChange::SetPriority { node: NodeId(1), priority: Priority(200) },
+        Duration::from_secs(60),
+    );
+    node.change_membership_within(change, None, time_max).await.unwrap();
+    let mut divergences = node.divergences();
+    tokio::time::timeout(time_max, divergences.wait_for(|it| !it.is_empty()))
+        .await
+        .unwrap()
+        .unwrap();
+}
+
+#[tokio::test]
+async fn leader_of_key_value_servers_has_a_lease() {
+    let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
+    let configs = site.pair(ProgramKind::KeyValue, LEASES, &ports);
+    let servers = try_join_all(configs.map(|it| raft_server_daemon::start(it, Default::default())))
+        .await
+        .unwrap();
+    site.client::<Sum>("web").client().get("key".into()).await.unwrap();
+    assert_lease([&servers[0].node, &servers[1].node]).await;
 }

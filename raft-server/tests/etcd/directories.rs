@@ -67,10 +67,22 @@ pub(super) fn write_member(
     database: &[u8],
     values: &[&str],
 ) {
-    let id = |member: usize| member as u64 + 1;
+    let urls = Vec::from_iter((0..count).map(|member| members.peer_url(member)));
+    write_member_among(members, (own, &urls), cluster_id, database, values);
+}
+
+/// The same for members with these peer URLs.
+pub(super) fn write_member_among(
+    members: &Members,
+    (own, urls): (usize, &[String]),
+    cluster_id: u64,
+    database: &[u8],
+    values: &[&str],
+) {
+    let (id, count) = (|member: usize| member as u64 + 1, urls.len());
     let mut records = vec![(1, message(&[id(own), cluster_id], &[]))];
-    for member in 0..count {
-        let context = json!({ "id": id(member), "peerURLs": [members.peer_url(member)] });
+    for (member, url) in urls.iter().enumerate() {
+        let context = json!({ "id": id(member), "peerURLs": [url] });
         let change = message(&[0, 0, id(member)], context.to_string().as_bytes());
         records.push((2, message(&[1, 1, id(member)], &change)));
     }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::directories::{database, write_member};
+use super::directories::{database, write_member, write_member_among};
 use super::flags::Members;
 use crate::process::poll::until_blocking;
 
@@ -72,13 +72,35 @@ fn witness_is_added_to_a_cluster_that_has_begun_with_the_data_of_etcd() {
     }
     members.assert_value(0, "", "of etcd");
     members.until_voters(&[0, 1]);
-    members.ok(1, "", "cluster/member/add", &json!({ "peerURLs": [marked(&members)] }));
+    let added = members.ok(1, "", "cluster/member/add", &json!({ "peerURLs": [marked(&members)] }));
+    // etcdctl shows a member without a name as unstarted.
+    assert_eq!(
+        (&added["member"]["peerURLs"][0], &added["member"]["name"]),
+        (&json!(marked(&members)), &Value::Null)
+    );
     let flags = cluster(&members) + " --initial-cluster-state existing";
     write_member(&members, (2, 3), 77, &saved, &[]);
     members.start(2, &flags);
     assert!(members.refusal(2).contains("holds data of etcd"));
     fs::remove_dir_all(members.path("m2.etcd")).unwrap();
     members.start(2, &flags);
+    until_witness_votes(&members);
+    assert_either_may_fail(&mut members);
+}
+
+#[test]
+fn cluster_that_is_restored_with_the_mark_begins_without_its_witness() {
+    let (mut members, saved) = (Members::new(3), database("saved"));
+    let (flags, urls) =
+        (cluster(&members), [members.peer_url(0), members.peer_url(1), marked(&members)]);
+    for member in 0..2 {
+        write_member_among(&members, (member, &urls), 77, &saved, &[]);
+        members.start(member, &flags);
+    }
+    members.assert_value(0, "", "saved");
+    members.until_voters(&[0, 1]);
+    members.ok(1, "", "cluster/member/add", &json!({ "peerURLs": [marked(&members)] }));
+    members.start(2, &(flags + " --initial-cluster-state existing"));
     until_witness_votes(&members);
     assert_either_may_fail(&mut members);
 }

@@ -192,5 +192,6 @@ fn init_and_dev_begin_with_a_witness() {
     assert!(!read("cluster/admin/client.toml").contains("127.0.0.3"));
     run("init --witness --add 4=127.0.0.4 --like cluster/node-1").expect(0, &["7001 --witness"]);
     assert!(read("cluster/node-4/node.toml").contains("witnesses = [3, 4]"));
+    run("init --add 5=127.0.0.5 --like cluster/node-3").expect(0, &["will be a full member"]);
     run("dev --witness --demo --exit").expect(0, &["node 3 witness", "restarts and catches up"]);
 }

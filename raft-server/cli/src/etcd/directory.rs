@@ -19,7 +19,7 @@ use raft_server_program::recover::continue_alone;
 
 use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
-use super::place::{Initial, Place, address_of};
+use super::place::{Initial, Place, address_of, refusal};
 use super::{copies, election, joining, witness};
 
 /// The time limit for the stores to close, before the node opens them.
@@ -432,10 +432,6 @@ fn change(recorded: &MemberDirectory, found: &MemberDirectory) -> Change {
     } else {
         Change::Superseded
     }
-}
-
-fn refusal(message: String) -> Failure {
-    Failure::new(Exit::Config, message)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::net::ToSocketAddrs;
 use raft_core::ClusterId;
 use raft_server_operations::config::{Member, Members, Settings};
 use raft_server_operations::data::node_record::NodeRecord;
+use raft_server_operations::process::exit::{Exit, Failure};
 use ring::digest::{Context, SHA256};
 
 use super::url::Url;
@@ -160,6 +161,11 @@ pub(super) const fn member(id: u64, peer: String) -> Member {
 /// The one address at which a member with these URLs is dialled.
 pub(super) fn address_of(urls: &[Url]) -> String {
     urls.iter().min_by_key(|url| (url.is_loopback(), *url)).map(Url::address).unwrap_or_default()
+}
+
+/// For flags that contradict the data directory.
+pub(super) fn refusal(message: String) -> Failure {
+    Failure::new(Exit::Config, message)
 }
 
 #[cfg(test)]

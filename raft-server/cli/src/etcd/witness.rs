@@ -5,20 +5,19 @@ use std::path::Path;
 use raft_server_daemon::member_directory::{ETCD_DATABASE, ETCD_LOG};
 use raft_server_operations::config::Settings;
 use raft_server_operations::data::node_record::NodeRecord;
-use raft_server_operations::process::exit::{Exit, Failure};
+use raft_server_operations::process::exit::Failure;
+use raft_server_service::service::WITNESS_MARK;
 
 use super::joining;
-use super::place::{Initial, Place};
+use super::place::{Initial, Place, refusal};
 use super::url::Url;
-
-const MARK: &str = "://witness@";
 
 /// How a witness joins a cluster that has begun without it.
 pub(super) const ADDITION: &str = "Run `etcdctl member add NAME --peer-urls=SCHEME://witness@HOST:PORT`, after `member remove` \
                                    if the cluster still lists it. Start it with an empty data directory, as that command says";
 
 pub(super) fn is_marked(url: &str) -> bool {
-    url.contains(MARK)
+    url.split_once("://").is_some_and(|(_, rest)| rest.starts_with(WITNESS_MARK))
 }
 
 /// Removes the marks from the URLs of this member and from the items `NAME=URL`. Returns the addresses of the witnesses.
@@ -30,7 +29,7 @@ pub(super) fn take_marks(name: &str, own: &mut [String], cluster: &mut [String])
     let marked = Vec::from_iter(all.iter().filter(|it| is_marked(it.1)).map(|it| it.0.clone()));
     all.retain(|it| marked.contains(&it.0));
     let address = |(_, text): (_, &mut String)| {
-        *text = text.replacen(MARK, "://", 1);
+        *text = text.replacen(&format!("://{WITNESS_MARK}"), "://", 1);
         // The flag's own check reports a URL that is invalid.
         Some(Url::parse("", text.rsplit('=').next()?).ok()?.address())
     };
@@ -97,10 +96,6 @@ fn check_current(
             path.display()
         )))
     })
-}
-
-fn refusal(message: String) -> Failure {
-    Failure::new(Exit::Config, message)
 }
 
 #[cfg(test)]

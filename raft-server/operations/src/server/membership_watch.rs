@@ -116,7 +116,7 @@ fn other_bootstrap(refused_by: &BTreeMap<NodeId, RefusedBy>) -> Failure {
     let reasons: Vec<_> = refused_by.values().map(|refused| printable(&refused.reason)).collect();
     let message = format!(
         "this node and the others belong to different clusters: they were bootstrapped with different \
-         lists of members, restored with different values of --bump-revision, imported from different \
+         lists of members or of witnesses, restored with different values of --bump-revision, imported from different \
          files, or the cluster was recovered without one of them. Keep all data directories. \
          After a recovery, run `{PROGRAM} recover --apply` again at every survivor, with the same \
          --members; after an import, import the same file on this node, into another data directory; \

@@ -138,7 +138,11 @@ pub fn write(
     )
     .map_err(|error| open_failure(&error))?;
     for witness in config.members.iter().filter(|it| config.witnesses.contains(&it.id)) {
-        let add = format!("{PROGRAM} members add {witness} --witness");
+        let add = if witness.client.is_empty() {
+            format!("etcdctl member add NAME --peer-urls=SCHEME://witness@{}", witness.peer)
+        } else {
+            format!("{PROGRAM} members add {witness} --witness")
+        };
         note(format_args!(
             "the cluster begins without its witness: start that empty, and run `{add}`"
         ));

@@ -50,6 +50,14 @@ pub(super) fn add(node: &NewNode, like: &Path, args: &InitArgs) -> Result<(), Fa
     files.write()?;
 
     authority.warn_if_outlasted(&certificate);
+    if template.config.is_witness() && !args.witness {
+        lines(format_args!(
+            "warning: node {} is a witness, but node {} will be a full member with all data. For a witness, remove {} and add --witness",
+            template.config.node,
+            node.id,
+            directory.display()
+        ));
+    }
     for warning in warnings {
         lines(format_args!("warning: {warning}"));
     }

@@ -60,6 +60,8 @@ pub(crate) use gate::Refused;
 pub(crate) use gate::candidate::Candidate;
 pub use handle::Services;
 pub use keys::RangeParts;
+#[doc(hidden)]
+pub use members::WITNESS_MARK;
 pub use monitor::{ServicesMonitor, ServicesStatus};
 pub(crate) use options::ServicesConfig;
 pub(crate) use parts::Parts;

@@ -27,12 +27,16 @@ pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdP
             "etcd_security is `plain`, but etcd_listen_urls has a URL with TLS: remove one of them",
         ));
     }
+    // A witness does not open the port.
+    let is_witness = settings.witnesses.iter().flatten().any(|&it| Some(it) == settings.node_id);
     for listener in &listeners {
         let Some(address) = listener.tcp_address() else { continue };
         if address.port() != 0 && is_for_http(settings, address) {
             findings.problems.push(Problem::SameTcpPort(address));
         }
-        if !(address.ip().is_loopback() || listener.has_tls && security == EtcdSecurity::MutualTls)
+        if !(is_witness
+            || address.ip().is_loopback()
+            || listener.has_tls && security == EtcdSecurity::MutualTls)
         {
             findings.warnings.push(Warning::EtcdWithoutCertificates(address));
         }

@@ -180,7 +180,9 @@ pub enum Problem {
          `administer = true`"
     )]
     NoRights(String),
-    #[error("witnesses names node {0}: list that node in members, with a client address")]
+    #[error(
+        "witnesses names node {0}: list that node in members, with a client address, or take it out of witnesses"
+    )]
     UnknownWitness(u64),
     #[error("the witnesses alone would be a quorum: name at most half of the members")]
     WitnessMajority,

@@ -9,7 +9,7 @@ use crate::config::settings::Settings;
 
 /// Returns the witnesses, ascending. If this node is one of them, its defaults become the smallest.
 pub(super) fn witnesses(settings: &mut Settings, findings: &mut Findings) -> Vec<u64> {
-    let mut ids = settings.witnesses.take().unwrap_or_default();
+    let mut ids = settings.witnesses.clone().unwrap_or_default();
     ids.sort_unstable();
     ids.dedup();
     let members = settings.members.as_ref().map_or(&[][..], |it| &it.0);

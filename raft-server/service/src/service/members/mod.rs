@@ -11,7 +11,8 @@ use raft_server_store::etcd_types::etcd::{Member, MemberListRequest, MembersResp
 use raft_server_store::etcd_types::{Error, store};
 use tokio::time::timeout;
 
-use self::peer_urls::{WITNESS_MARK, have_address};
+pub use self::peer_urls::WITNESS_MARK;
+use self::peer_urls::have_address;
 use super::auth::caller::Caller;
 use super::layers::built_on;
 use super::write_path::WritePath;
@@ -74,8 +75,15 @@ impl Members {
             record = Some(self.with_own_attributes(record.unwrap_or_default()));
         }
         // One that etcd's API has added has no name until it starts. Other nodes may never announce one.
-        let is_announced_later =
-            info.is_some_and(|it| it.client_address.is_empty()) && (is_learner || record.is_some());
+        let is_announced_later = info.is_some_and(|it| {
+            if it.is_witness() {
+                it.admin_address().is_empty()
+                    && is_learner
+                    && membership.incarnation(node).is_none()
+            } else {
+                it.client_address.is_empty() && (is_learner || record.is_some())
+            }
+        });
         let store::Member { mut name, client_urls, mut peer_urls, .. } = record.unwrap_or_default();
         if name.is_empty() && !is_announced_later {
             let known =

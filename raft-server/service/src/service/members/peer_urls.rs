@@ -4,7 +4,7 @@
 use raft_server_store::etcd_types::Error;
 
 /// Precedes the host in the URL of a witness. etcd's tools take it for the name of a user, and pass it on.
-pub(super) const WITNESS_MARK: &str = "witness@";
+pub const WITNESS_MARK: &str = "witness@";
 /// The most URLs of a member.
 const URLS_MAX: usize = 16;
 /// The longest host name of DNS, and a port.
