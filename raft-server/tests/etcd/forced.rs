@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::directories::{database, restore, write_member};
+use super::etcd_files::{database, restore, write_member};
 use super::flags::Members;
 use crate::process::poll::until_contains;
 

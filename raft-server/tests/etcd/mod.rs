@@ -8,6 +8,7 @@ mod certificates;
 mod connection;
 mod corruption;
 mod directories;
+mod etcd_files;
 pub(crate) mod flags;
 mod following;
 mod forced;

@@ -4,7 +4,7 @@ use prost::encoding::bytes as bytes_field;
 use raft_server_operations::data::node_record::NodeRecord;
 use serde_json::json;
 
-use super::directories::{database, message, with_applied, write_files};
+use super::etcd_files::{database, message, with_applied, write_files};
 use super::flags::Members;
 use crate::process::poll::until_contains;
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::directories::{database, write_member, write_member_among};
+use super::etcd_files::{database, write_member, write_member_among};
 use super::flags::Members;
 use crate::process::poll::until_blocking;
 
