@@ -83,6 +83,20 @@ fn destination_gets_no_vote_before_it_has_stored_its_addition() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The old shard makes the host of a founder join again as soon as its member is destroyed.
+#[test]
+fn restore_takes_its_keys_from_an_empty_member() {
+    let plan = WorldPlan::read(&mut &include_bytes!("rejoining_founder.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
+}
+
+/// The only voter has applied a membership in which it is a quorum, and its log has a later one.
+#[test]
+fn shard_is_recovered_whose_survivor_waits_for_a_lost_voter() {
+    let plan = WorldPlan::read(&mut &include_bytes!("joint_survivor.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
+}
+
 #[test]
 fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();

@@ -18,6 +18,8 @@ pub(super) enum Proof {
     Merge { shard: GroupId, host: NodeId, epoch: u64 },
     /// Its log is gone: the embedder has destroyed it, or an earlier process had another proof.
     Tombstone,
+    /// It has no data, and the embedder restores its keys on this host as this shard.
+    Restore(GroupId),
 }
 
 impl fmt::Display for Proof {
@@ -38,6 +40,9 @@ impl fmt::Display for Proof {
                 "shard {shard} on host {host} has recorded the committed merge of its history, in epoch {epoch}"
             ),
             Self::Tombstone => f.write_str("its log was destroyed"),
+            Self::Restore(shard) => {
+                write!(f, "it has no data, and its keys are restored as shard {shard}")
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use raft_core::{GroupId, LogId, LogIndex, Membership, NodeId};
+use raft_core::{GroupId, LogId, Membership, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::asking::{ask, unexpected};
@@ -118,7 +118,7 @@ impl Shards {
     ///
     /// The new shard names those that it replaces. Their members stop once they learn that, keep their data, and are
     /// [reported](crate::Finding::ReplacedShard). A host cannot have both: save a [salvage](Self::salvage), and destroy the old member
-    /// before its host becomes a member of the new shard.
+    /// before its host becomes a member of the new shard. An old member without data is deleted.
     ///
     /// # Errors
     /// Those of `create` and of `salvage`, and when the backup lacks one of the keys or cannot be read.
@@ -178,26 +178,7 @@ impl Shards {
     ) -> Result<(), ShardError> {
         let (local, Shard { group, keys, .. }) = (&self.local, record.shard.clone());
         let _closing = local.parts.registry.delay_stop().ok_or(GroupError::HostStopped)?;
-        let mut earlier = None;
-        loop {
-            let other = {
-                let mut table = local.table();
-                self.check_unused(&table, group)?;
-                let Some(other) = table.claimant(&keys) else {
-                    table.incoming.insert((group, LogIndex::ZERO), keys);
-                    table.unborn.insert(group, group);
-                    break;
-                };
-                other
-            };
-            if earlier.replace(other) == Some(other) {
-                return Err(ShardError::Invalid(format!(
-                    "this host has a member of shard {other} with some of these keys: save a salvage and destroy that member, or choose other founders"
-                )));
-            }
-            // It may be destroyed, and not yet removed.
-            settle(local, other).await?;
-        }
+        self.claim(group, &keys).await?;
         let own = Arc::clone(local);
         let stored = local.work(move || assemble(&own, record, &backup, &pieces)).await;
         // A write that has failed may have taken effect, and then keeps its keys and its id.
@@ -209,12 +190,44 @@ impl Shards {
         {
             let mut table = local.table();
             if stored.is_ok() || is_absent {
-                table.end_installs(group, LogIndex::ZERO);
-                table.unborn.remove(&group);
+                table.end_claim(group);
             }
             table.put(stored?);
         }
         settle(local, group).await
+    }
+
+    /// Claims the id and the keys of a new shard, and returns once no other member on this host has any of them.
+    async fn claim(&self, group: GroupId, keys: &KeyRange) -> Result<(), ShardError> {
+        let (local, mut earlier) = (&self.local, None);
+        let in_the_way = |other| {
+            ShardError::Invalid(format!(
+                "this host has a member of shard {other} with some of these keys: save a salvage and destroy that member, or choose other founders"
+            ))
+        };
+        let empty = loop {
+            let claimed = {
+                let mut table = local.table();
+                self.check_unused(&table, group)?;
+                table.claim(group, keys)
+            };
+            match claimed {
+                Ok(empty) => break empty,
+                Err(other) if earlier.replace(other) == Some(other) => {
+                    return Err(in_the_way(other));
+                }
+                // It may be destroyed, and not yet removed.
+                Err(other) => settle(local, other).await?,
+            }
+        };
+        for other in empty {
+            let settled = settle(local, other).await;
+            if local.record(other).is_some() {
+                local.table().end_claim(group);
+                return settled.and(Err(in_the_way(other)));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the members at these keys, except the founders of `new`, once nothing is left to settle.

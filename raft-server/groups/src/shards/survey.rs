@@ -135,22 +135,33 @@ impl Seen<'_> {
         &self.latest.shard
     }
 
-    /// A quorum could elect a voter that has the data at any moment. A shard without a history is being founded.
+    /// A shard without a history is being founded.
     fn is_live(&self) -> bool {
-        let has_quorum = |membership: &Membership| {
-            let is_pinned = |it: &Sighting| {
-                membership.incarnation(it.host).is_none_or(|own| own == it.incarnation)
-            };
-            let votes = |node| {
-                self.members.iter().any(|it| it.host == node && it.can_vote && is_pinned(it))
-            };
-            let may_lead =
-                |it: &&Sighting| it.has_data && membership.is_voter(it.host) && is_pinned(it);
-            self.members.iter().any(may_lead) && membership.is_quorum(votes)
-        };
-        self.members.iter().any(|it| it.is_confirmed)
-            || self.latest.memberships.iter().any(has_quorum)
+        self.members.iter().any(|it| it.is_confirmed || it.has_data && self.may_elect_from(it))
             || self.shard().history.is_none()
+    }
+
+    /// Whether a quorum could elect this member at any moment, or one to which it has sent only its applied state. A candidate
+    /// counts votes by the last membership in its log, and gets none from a later log.
+    fn may_elect_from(&self, member: &Sighting) -> bool {
+        let Some((applied, last)) = member.memberships.first().zip(member.memberships.last())
+        else {
+            return false;
+        };
+        let has_quorum = |membership: &Membership, agrees: &dyn Fn(&Sighting) -> bool| {
+            let voters = self.members.iter().filter(|it| {
+                let pinned = membership.incarnation(it.host);
+                it.can_vote && pinned.is_none_or(|own| own == it.incarnation) && agrees(it)
+            });
+            membership.is_quorum(|node| voters.clone().any(|it| it.host == node))
+        };
+        // One that has lost its vote campaigns for as long as that may be uncommitted, or another member needs it.
+        let mut known = self.members.iter().flat_map(|it| &it.memberships);
+        known.any(|it| it.is_voter(member.host))
+            && (has_quorum(last, &|it| it.last <= member.last)
+                || has_quorum(applied, &|it| {
+                    it.last < member.last && it.memberships.last() != Some(last)
+                }))
     }
 
     /// Frees this live source from a lost target, if the merge cannot have completed: it is aborted, or the source has not frozen.
@@ -191,5 +202,58 @@ impl Seen<'_> {
             return Verdict::Settle(host, shard.group, step);
         }
         Verdict::Wait(ShardError::TimedOut(shard.group, shard.activity()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{LogIndex, Term};
+
+    use super::*;
+
+    /// The voters, and the outgoing ones.
+    type Voters<'a> = (&'a [u64], &'a [u64]);
+
+    /// A member whose log ends at this index. It is empty if it has no membership.
+    fn member(host: u64, last: u64, memberships: &[Voters<'_>]) -> Sighting {
+        let memberships = Vec::from_iter(memberships.iter().map(|(voters, outgoing)| Membership {
+            outgoing: outgoing.iter().copied().map(NodeId).collect(),
+            ..Membership::of_voters(voters.iter().copied().map(NodeId))
+        }));
+        let shard =
+            Shard::new(GroupId(1), KeyRange::default(), LogId::FIRST_STATE, &Membership::default());
+        let shard = Shard { history: Some(1), ..shard };
+        Sighting {
+            has_data: !memberships.is_empty(),
+            memberships,
+            last: LogId::new(Term(1), LogIndex(last)),
+            ..Sighting::of_empty(NodeId(host), shard, Incarnation(1))
+        }
+    }
+
+    fn is_live(members: &[Sighting]) -> bool {
+        Seen { latest: &members[0], members: members.iter().collect() }.is_live()
+    }
+
+    #[test]
+    fn shard_is_lost_if_the_logs_of_its_survivors_need_a_lost_voter() {
+        let (alone, joint): (Voters<'_>, Voters<'_>) = ((&[1], &[]), (&[9], &[1]));
+        assert!(is_live(&[member(1, 5, &[alone, alone])]));
+        assert!(!is_live(&[member(1, 6, &[alone, joint])]));
+        let (three, joint): (Voters<'_>, Voters<'_>) =
+            ((&[1, 2, 9], &[]), (&[1, 8, 9], &[1, 2, 9]));
+        assert!(!is_live(&[member(2, 5, &[three, three]), member(1, 6, &[three, joint])]));
+    }
+
+    #[test]
+    fn shard_is_live_if_any_log_can_win_an_election() {
+        let (old, new): (Voters<'_>, Voters<'_>) = ((&[1, 9], &[]), (&[1], &[]));
+        assert!(is_live(&[member(2, 5, &[old, old]), member(1, 6, &[old, new])]));
+        let (three, joint): (Voters<'_>, Voters<'_>) = ((&[1, 2, 3], &[]), (&[9], &[1, 2, 3]));
+        let ahead = || member(1, 6, &[three, joint]);
+        assert!(is_live(&[ahead(), member(2, 5, &[three, three]), member(3, 0, &[])]));
+        assert!(is_live(&[ahead(), member(2, 0, &[]), member(3, 0, &[])]));
+        // A learner is no candidate.
+        assert!(!is_live(&[member(4, 5, &[three, three]), member(2, 0, &[]), member(3, 0, &[])]));
     }
 }

@@ -133,9 +133,33 @@ impl Table {
 
     /// A member that claims one of these keys.
     pub(super) fn claimant(&self, keys: &KeyRange) -> Option<GroupId> {
-        let installing = self.incoming.iter().find(|(_, it)| it.contains(&keys.start));
-        let holder = self.holder(&keys.start).map(|shard| shard.group);
-        self.starting_in(keys).chain(holder).chain(installing.map(|(of, _)| of.0)).next()
+        self.claimants(keys).next()
+    }
+
+    /// Claims an id and lost keys for a restore. Returns the empty members that have to leave: an old shard makes this host
+    /// join again whenever those keys are free. The error is a member that has some of them, or a snapshot with them.
+    pub(super) fn claim(
+        &mut self,
+        group: GroupId,
+        keys: &KeyRange,
+    ) -> Result<Vec<GroupId>, GroupId> {
+        let has_data = |&it: &GroupId| {
+            self.shard(it).is_some() || self.incoming.keys().any(|&(of, _)| of == it)
+        };
+        self.claimants(keys).find(has_data).map_or(Ok(()), Err)?;
+        let empty = Vec::from_iter(self.starting_in(keys));
+        for &other in &empty {
+            self.update(other, |it| it.proof.replace(Proof::Restore(group)).is_none());
+        }
+        self.incoming.insert((group, LogIndex::ZERO), keys.clone());
+        self.unborn.insert(group, group);
+        Ok(empty)
+    }
+
+    /// Ends a [claim](Self::claim).
+    pub(super) fn end_claim(&mut self, group: GroupId) {
+        self.end_installs(group, LogIndex::ZERO);
+        self.unborn.remove(&group);
     }
 
     /// Whether a member may hold the keys of a snapshot. Returns the frozen source that the snapshot replaces, if any. The
@@ -223,12 +247,20 @@ impl Table {
         });
     }
 
-    /// The shard that has this key here, if it names a history which began at that key as replaced. A restore that has not
-    /// reached its first leader may still be given up.
+    /// The shard that has this key here, if it names a history which began at that key as replaced.
     pub(super) fn successor(&self, history: u64, start: &[u8]) -> Option<(GroupId, MergedShard)> {
-        let Record { shard, extension, .. } = self.owner(start)?;
-        let named = extension.replaced.iter().find(|it| it.history == history);
-        Some((shard.group, named.filter(|_| !extension.awaits_epoch)?.clone()))
+        let group = self.owner(start)?.shard.group;
+        Some((group, self.replaced_by(group).find(|it| it.history == history)?.clone()))
+    }
+
+    /// The histories that a shard names as replaced. A restore that has not reached its first leader may still be given up.
+    pub(super) fn replaced_by(&self, group: GroupId) -> impl Iterator<Item = &MergedShard> {
+        let record = self.members.get(&group).map(|it| &it.record);
+        let is_final =
+            |it: &&Record| it.held().is_some() && !it.is_replaced() && !it.extension.awaits_epoch;
+        record.filter(is_final).into_iter().flat_map(|record| {
+            record.extension.replaced.iter().filter(|it| record.shard.keys.contains(&it.start))
+        })
     }
 
     /// Learns from a member of the shard `by` that a history is replaced.
@@ -271,6 +303,12 @@ impl Table {
     fn is_near(&self, shard: &Shard, member: &Shard) -> bool {
         self.shard(shard.group)
             .map_or_else(|| shard.shares_a_disk(member), |it| it.history == shard.history)
+    }
+
+    fn claimants(&self, keys: &KeyRange) -> impl Iterator<Item = GroupId> {
+        let installing = self.incoming.iter().find(|(_, it)| it.contains(&keys.start));
+        let holder = self.holder(&keys.start).map(|shard| shard.group);
+        self.starting_in(keys).chain(holder).chain(installing.map(|(of, _)| of.0))
     }
 
     fn starting_in(&self, keys: &KeyRange) -> impl Iterator<Item = GroupId> {

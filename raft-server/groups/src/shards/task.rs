@@ -108,10 +108,7 @@ fn sweep(local: &Local, from: GroupId) -> GroupId {
 fn announce_replaced(local: &Local, groups: impl Iterator<Item = GroupId>) {
     let mut names = Vec::new();
     for group in groups {
-        let table = local.table();
-        let record = table.members.get(&group).map(|it| &it.record);
-        let replaced = record.into_iter().flat_map(|it| it.extension.replaced.iter());
-        names.extend(replaced.filter_map(|it| table.successor(it.history, &it.start)));
+        names.extend(local.table().replaced_by(group).map(|it| (group, it.clone())));
     }
     if names.len() > ANNOUNCED_MAX {
         let first = lock(&local.parts.seeds).below(names.len() as u64);
