@@ -97,6 +97,13 @@ fn shard_is_recovered_whose_survivor_waits_for_a_lost_voter() {
     assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
 }
 
+/// A read waits behind the commands of the clients for many election timeouts.
+#[test]
+fn overloaded_shard_is_found_and_backed_up() {
+    let plan = WorldPlan::read(&mut &include_bytes!("overloaded_backup.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
+}
+
 #[test]
 fn pairs_are_those_that_have_a_meaning_and_count_what_has_happened() {
     let pairs = WorldSwarm::of_seeds(0..4).deployment(Deployment::Nodes).run().pairs();

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, LogId, Membership};
-use raft_server_node::Consistency;
+use raft_server_node::{BackupError, Consistency, NodeHandle, ReadError};
+use tokio::time::sleep;
 
 use super::error::ShardError;
 use super::format::{Record, Request, ShardNote, Stage, encode};
@@ -24,8 +25,10 @@ use super::survivors;
 use crate::error::{GroupError, describe};
 use crate::unpoisoned::lock;
 
-/// A member has so many election timeouts to find a leader.
+/// A member has so many election timeouts to find a leader, or to apply its next entry.
 const CONFIRMATION_TIMEOUTS: u32 = 3;
+/// An overloaded member has so many election timeouts to apply all that was committed before a question.
+const BACKLOG_TIMEOUTS: u32 = 1_000;
 
 pub(super) async fn respond(local: &Arc<Local>, id: QuestionId, question: Question) {
     let answer = answer(local, id, question).await;
@@ -65,7 +68,7 @@ async fn answer(
 /// The route to the member on this host that has a key, if its shard owns the key now.
 async fn confirm(local: &Local, key: &[u8]) -> Option<Route> {
     let group = local.table().owner(key)?.shard.group;
-    is_current(local, group, local.parts.settings.election_timeout_min).await.then_some(())?;
+    is_current(local, group, BACKLOG_TIMEOUTS).await.then_some(())?;
     let leader = local.parts.registry.handle(group)?.leadership().leader;
     let table = local.table();
     let record =
@@ -75,9 +78,29 @@ async fn confirm(local: &Local, key: &[u8]) -> Option<Route> {
 }
 
 /// Whether the member on this host has applied all that its shard had committed before this call.
-async fn is_current(local: &Local, group: GroupId, time_max: Duration) -> bool {
+async fn is_current(local: &Local, group: GroupId, timeouts_max: u32) -> bool {
     let Some(member) = local.parts.registry.handle(group) else { return false };
-    member.read_within(Bytes::new(), Consistency::Linearizable, time_max).await.is_ok()
+    let time_max = election_timeouts(local, timeouts_max);
+    tokio::select! {
+        biased;
+        read = member.read_within(Bytes::new(), Consistency::Linearizable, time_max) => read.is_ok(),
+        () = until_stalled(local, &member) => false,
+    }
+}
+
+/// Returns once a member has applied nothing for some time, so a read does not merely wait behind other commands.
+async fn until_stalled(local: &Local, member: &NodeHandle) {
+    loop {
+        let applied = member.applied_index();
+        sleep(election_timeouts(local, CONFIRMATION_TIMEOUTS)).await;
+        if member.applied_index() == applied {
+            return;
+        }
+    }
+}
+
+fn election_timeouts(local: &Local, count: u32) -> Duration {
+    local.parts.settings.election_timeout_min.saturating_mul(count)
 }
 
 /// The members on this host that are within or beside these keys, and those that it would create for these shards.
@@ -116,8 +139,10 @@ async fn sight(
 }
 
 async fn sight_member(local: &Local, group: GroupId) -> Option<Sighting> {
-    let time_max = local.parts.settings.election_timeout_min.saturating_mul(CONFIRMATION_TIMEOUTS);
-    let is_confirmed = is_current(local, group, time_max).await;
+    // A recovery needs a current description only to end an operation.
+    let is_busy = local.table().shard(group).is_some_and(|it| it.change.is_some());
+    let timeouts_max = if is_busy { BACKLOG_TIMEOUTS } else { CONFIRMATION_TIMEOUTS };
+    let is_confirmed = is_current(local, group, timeouts_max).await;
     let log = local.parts.log.recovered(group).await;
     let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
     (local.parts.registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
@@ -150,8 +175,11 @@ async fn capture(
 ) -> Result<Vec<Head>, ShardError> {
     let captured = async {
         let member = local.record(group).and_then(|_| local.parts.registry.handle(group));
-        let time_max = local.parts.settings.election_timeout_min;
-        let state = member.ok_or(ShardError::NotHere(group))?.backup(time_max).await?;
+        let member = member.ok_or(ShardError::NotHere(group))?;
+        if !is_current(local, group, BACKLOG_TIMEOUTS).await {
+            return Err(BackupError::NotCurrent(ReadError::TimedOut).into());
+        }
+        let state = member.capture().await.map_err(BackupError::from)?;
         Ok(local.work(move || Offer::of(vec![(state.last, state.source)], None)).await?)
     };
     offer(local, id, captured).await

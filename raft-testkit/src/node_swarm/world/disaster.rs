@@ -21,6 +21,7 @@ use super::progress::PAUSE;
 use super::state::{FOR_GOOD, World};
 
 const TIME_MAX: Duration = Duration::from_secs(500);
+const BACKUP_ATTEMPTS: u32 = 40;
 
 /// For each key, how many of its numbers must still be there.
 type Lengths = BTreeMap<u8, u64>;
@@ -43,8 +44,7 @@ pub(super) async fn strike(world: &Arc<World>) -> Option<()> {
     orders.spawn(world.task(reshape(Arc::clone(world))));
     sleep(world.shared.millis(0..1_000)).await;
     let (acknowledged, time_max) = (acknowledged(world), world.setup.response_time_max());
-    let backup =
-        world.shards(world.any())?.backup(&KeyRange::default(), None, time_max).await.ok()?;
+    let backup = back_up(world).await?;
     let _ = timeout(world.shared.millis(0..3_000), ask_for_live_keys(world)).await;
     let dropped = drop_any(world).await;
     let mut operator = lose_machines(world, (backup, acknowledged)).await;
@@ -85,6 +85,20 @@ async fn reshape(world: Arc<World>) {
         orders.spawn(world.task(take(Arc::clone(&world), step)));
         sleep(shared.millis(1..400)).await;
     }
+}
+
+/// An attempt may fail while an operation holds up a shard.
+async fn back_up(world: &World) -> Option<ShardBackup> {
+    let mut obstacle = "no host runs".to_owned();
+    for _ in 0..BACKUP_ATTEMPTS {
+        let Some(shards) = world.shards(world.any()) else { continue };
+        match shards.backup(&KeyRange::default(), None, world.setup.response_time_max()).await {
+            Ok(backup) => return Some(backup),
+            Err(error) => obstacle = error.to_string(),
+        }
+    }
+    world.shared.violate("a backup succeeds while shards change", &obstacle);
+    None
 }
 
 /// An operator takes keys for lost whose shards are only busy.
