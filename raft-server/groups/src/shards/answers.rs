@@ -25,10 +25,8 @@ use super::survivors;
 use crate::error::{GroupError, describe};
 use crate::unpoisoned::lock;
 
-/// A member has so many election timeouts to find a leader, or to apply its next entry.
+/// A member has so many election timeouts to find a leader.
 const CONFIRMATION_TIMEOUTS: u32 = 3;
-/// An overloaded member has so many election timeouts to apply all that was committed before a question.
-const BACKLOG_TIMEOUTS: u32 = 1_000;
 
 pub(super) async fn respond(local: &Arc<Local>, id: QuestionId, question: Question) {
     let answer = answer(local, id, question).await;
@@ -48,9 +46,9 @@ async fn answer(
 ) -> Result<Answer, ShardError> {
     Ok(match question {
         Question::Owner(key) => {
-            confirm(local, &key).await.map_or(Answer::Nothing, |it| Answer::Owner(it.into()))
+            confirm(local, id, &key).await.map_or(Answer::Nothing, |it| Answer::Owner(it.into()))
         }
-        Question::Survey(keys, naming) => Answer::Survey(sight(local, &keys, naming).await?),
+        Question::Survey(keys, naming) => Answer::Survey(sight(local, id, &keys, naming).await?),
         Question::Capture(group) => Answer::Offer(id.1, capture(local, id, group).await?),
         Question::Salvage(group) => Answer::Offer(id.1, salvage(local, id, group).await?),
         Question::Read(offer, at) => Answer::Bytes(read(local, (id.0, offer), at).await?),
@@ -66,9 +64,9 @@ async fn answer(
 }
 
 /// The route to the member on this host that has a key, if its shard owns the key now.
-async fn confirm(local: &Local, key: &[u8]) -> Option<Route> {
+async fn confirm(local: &Local, id: QuestionId, key: &[u8]) -> Option<Route> {
     let group = local.table().owner(key)?.shard.group;
-    is_current(local, group, BACKLOG_TIMEOUTS).await.then_some(())?;
+    is_current(local, group, 1, Some(id)).await.then_some(())?;
     let leader = local.parts.registry.handle(group)?.leadership().leader;
     let table = local.table();
     let record =
@@ -77,35 +75,41 @@ async fn confirm(local: &Local, key: &[u8]) -> Option<Route> {
     Some(Route { shard, host: local.node(), leader, is_dropped })
 }
 
-/// Whether the member on this host has applied all that its shard had committed before this call.
-async fn is_current(local: &Local, group: GroupId, timeouts_max: u32) -> bool {
+/// Whether the member on this host has applied all that its shard had committed before this call. It gets so many election
+/// timeouts. If it is overloaded, it gets more for as long as the question `patient` is repeated.
+async fn is_current(
+    local: &Local,
+    group: GroupId,
+    timeouts: u32,
+    patient: Option<QuestionId>,
+) -> bool {
     let Some(member) = local.parts.registry.handle(group) else { return false };
-    let time_max = election_timeouts(local, timeouts_max);
+    let (election_timeout, _prompt) =
+        (local.parts.settings.election_timeout_min, member.apply_promptly());
+    let patience = async {
+        sleep(election_timeout.saturating_mul(timeouts)).await;
+        while patient.is_some_and(|id| lock(&local.questions).is_repeated(id, election_timeout))
+            && has_backlog(&member).await
+        {
+            sleep(election_timeout).await;
+        }
+    };
     tokio::select! {
         biased;
-        read = member.read_within(Bytes::new(), Consistency::Linearizable, time_max) => read.is_ok(),
-        () = until_stalled(local, &member) => false,
+        read = member.read_within(Bytes::new(), Consistency::Linearizable, Duration::MAX) => read.is_ok(),
+        () = patience => false,
     }
 }
 
-/// Returns once a member has applied nothing for some time, so a read does not merely wait behind other commands.
-async fn until_stalled(local: &Local, member: &NodeHandle) {
-    loop {
-        let applied = member.applied_index();
-        sleep(election_timeouts(local, CONFIRMATION_TIMEOUTS)).await;
-        if member.applied_index() == applied {
-            return;
-        }
-    }
-}
-
-fn election_timeouts(local: &Local, count: u32) -> Duration {
-    local.parts.settings.election_timeout_min.saturating_mul(count)
+async fn has_backlog(member: &NodeHandle) -> bool {
+    let applied = member.applied_index();
+    member.leadership().leader.is_some() && member.status().await.raft.commit_index > applied
 }
 
 /// The members on this host that are within or beside these keys, and those that it would create for these shards.
 async fn sight(
     local: &Local,
+    id: QuestionId,
     keys: &KeyRange,
     naming: Vec<Shard>,
 ) -> Result<Vec<Sighting>, ShardError> {
@@ -133,16 +137,18 @@ async fn sight(
             return Ok(sightings);
         }
         sightings.extend(
-            join_all(new.into_iter().map(|it| sight_member(local, it))).await.into_iter().flatten(),
+            join_all(new.into_iter().map(|it| sight_member(local, id, it)))
+                .await
+                .into_iter()
+                .flatten(),
         );
     }
 }
 
-async fn sight_member(local: &Local, group: GroupId) -> Option<Sighting> {
+async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<Sighting> {
     // A recovery needs a current description only to end an operation.
     let is_busy = local.table().shard(group).is_some_and(|it| it.change.is_some());
-    let timeouts_max = if is_busy { BACKLOG_TIMEOUTS } else { CONFIRMATION_TIMEOUTS };
-    let is_confirmed = is_current(local, group, timeouts_max).await;
+    let is_confirmed = is_current(local, group, CONFIRMATION_TIMEOUTS, is_busy.then_some(id)).await;
     let log = local.parts.log.recovered(group).await;
     let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
     (local.parts.registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
@@ -173,12 +179,12 @@ async fn capture(
     id: QuestionId,
     group: GroupId,
 ) -> Result<Vec<Head>, ShardError> {
+    let member = local.record(group).and_then(|_| local.parts.registry.handle(group));
+    let member = member.ok_or(ShardError::NotHere(group))?;
+    if !is_current(local, group, 1, Some(id)).await {
+        return Err(BackupError::NotCurrent(ReadError::TimedOut).into());
+    }
     let captured = async {
-        let member = local.record(group).and_then(|_| local.parts.registry.handle(group));
-        let member = member.ok_or(ShardError::NotHere(group))?;
-        if !is_current(local, group, BACKLOG_TIMEOUTS).await {
-            return Err(BackupError::NotCurrent(ReadError::TimedOut).into());
-        }
         let state = member.capture().await.map_err(BackupError::from)?;
         Ok(local.work(move || Offer::of(vec![(state.last, state.source)], None)).await?)
     };

@@ -6,17 +6,13 @@ use tokio::time::timeout;
 use super::error::ShardError;
 use super::format::ShardNote;
 use super::local::Local;
-use super::questions::{Answer, Question, QuestionId};
+use super::questions::{Answer, PAUSE_TIMEOUTS_MAX, Question, QuestionId};
 use crate::unpoisoned::lock;
-
-/// The pause before a repetition doubles from a heartbeat interval up to so many election timeouts. A host that is not connected
-/// is given up then.
-const PAUSE_TIMEOUTS_MAX: u32 = 2;
 
 /// Forgets a question when its caller stops waiting.
 struct Asking<'a>(&'a Local, QuestionId);
 
-/// Asks a host, which may be this one, for as long as it is connected. A host of release 0.1.3 never answers.
+/// Asks a host, which may be this one, for as long as it is connected, or until the pauses are longest. A host of release 0.1.3 never answers.
 pub(super) async fn ask(
     local: &Local,
     host: NodeId,

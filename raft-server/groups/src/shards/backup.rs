@@ -284,10 +284,8 @@ impl<'a> Collector<'a> {
         local.work(finish).await
     }
 
-    /// A salvage applies a whole log before it answers.
     async fn ask(&self, host: NodeId, question: Question) -> Result<Answer, ShardError> {
-        let time_max =
-            if matches!(question, Question::Salvage(_)) { Duration::MAX } else { self.time_max };
+        let time_max = self.time_max;
         let late = format!(
             "it has not sent its shard within {time_max:?}: check its disk, or allow more time"
         );

@@ -1,11 +1,13 @@
 //! Questions that one host asks another about its shards. They travel as notes, so each is repeated until it is answered, and
 //! each is safe to repeat. No I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raft_core::{GroupId, Incarnation, LogId, Membership, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::keys::KeyRange;
 use super::shard::Shard;
@@ -13,6 +15,9 @@ use super::steps::Step;
 
 /// The questions that a host answers at a time. Further ones are dropped, and asked again.
 const IN_PROGRESS_MAX: usize = 1_024;
+
+/// The pause before a repetition doubles from a heartbeat interval up to so many election timeouts.
+pub(super) const PAUSE_TIMEOUTS_MAX: u32 = 2;
 
 /// So many descriptions fit into one host message.
 pub(super) const SIGHTINGS_MAX: usize = 64;
@@ -110,7 +115,8 @@ pub(super) struct Questions {
     last_number: Option<u64>,
     asked: BTreeMap<QuestionId, oneshot::Sender<Answer>>,
     received: Vec<(QuestionId, Question)>,
-    in_progress: BTreeSet<QuestionId>,
+    /// When each has arrived first, and last.
+    in_progress: BTreeMap<QuestionId, (Instant, Instant)>,
     is_closed: bool,
 }
 
@@ -142,9 +148,21 @@ impl Questions {
     }
 
     pub(super) fn on_question(&mut self, id: QuestionId, question: Question) {
-        if self.in_progress.len() < IN_PROGRESS_MAX && self.in_progress.insert(id) {
+        let now = Instant::now();
+        if let Some((_, last)) = self.in_progress.get_mut(&id) {
+            *last = now;
+        } else if self.in_progress.len() < IN_PROGRESS_MAX {
+            self.in_progress.insert(id, (now, now));
             self.received.push((id, question));
         }
+    }
+
+    /// Whether a host seems to wait for this answer still. Its pauses grow with the age of the question, and one repetition may be lost.
+    pub(super) fn is_repeated(&self, id: QuestionId, election_timeout: Duration) -> bool {
+        self.in_progress.get(&id).is_some_and(|&(first, last)| {
+            let pause = (last - first).min(election_timeout.saturating_mul(PAUSE_TIMEOUTS_MAX));
+            last.elapsed() < pause.saturating_mul(3).max(election_timeout)
+        })
     }
 
     pub(super) fn on_answer(&mut self, id: QuestionId, answer: Answer) {
@@ -155,5 +173,28 @@ impl Questions {
 
     pub(super) fn take_received(&mut self) -> Vec<(QuestionId, Question)> {
         std::mem::take(&mut self.received)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    /// Otherwise the questions that another host has answered would take all room.
+    #[tokio::test(start_paused = true)]
+    async fn question_is_given_up_soon_unless_it_is_repeated() {
+        let (mut questions, second) = (Questions::default(), Duration::from_secs(1));
+        let [once, often] = [1, 2].map(|number| (NodeId(1), number));
+        questions.on_question(once, Question::Capture(GroupId(1)));
+        for _ in 0..2 {
+            questions.on_question(often, Question::Capture(GroupId(1)));
+            advance(4 * second).await;
+        }
+        assert!(!questions.is_repeated(once, second) && questions.is_repeated(often, second));
+        advance(2 * second).await;
+        assert!(!questions.is_repeated(often, second));
+        assert_eq!(questions.take_received().len(), 2);
     }
 }

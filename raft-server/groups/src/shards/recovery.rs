@@ -52,7 +52,8 @@ impl LostRange {
 }
 
 /// Recovery. The other shards serve meanwhile. Both calls first ask every host, and end a split or a merge in which a live shard
-/// waits for a lost one. `time_max` limits that, for which it must allow ten election timeouts, and the wait for each part of the data. It does not limit the time in which a survivor applies its log.
+/// waits for a lost one. `time_max` limits that, for which it must allow ten election timeouts, and the wait for each part of the data. A
+/// survivor applies its log before it sends the first.
 impl Shards {
     /// Makes a backup of lost keys from the members that have survived on all hosts. For each key it has the latest state that
     /// any of them has, with the entries that they did not know to be committed. The members that it reads are stopped, and keep

@@ -137,7 +137,9 @@ impl Seen<'_> {
 
     /// A shard without a history is being founded.
     fn is_live(&self) -> bool {
-        self.members.iter().any(|it| it.is_confirmed || it.has_data && self.may_elect_from(it))
+        // One that has yet to restore its first snapshot has stored it, and has acknowledged the entries after it.
+        let has_log = |it: &Sighting| it.has_data || it.can_vote && it.last > LogId::ORIGIN;
+        self.members.iter().any(|it| it.is_confirmed || has_log(it) && self.may_elect_from(it))
             || self.shard().history.is_none()
     }
 
@@ -253,6 +255,8 @@ mod tests {
         let ahead = || member(1, 6, &[three, joint]);
         assert!(is_live(&[ahead(), member(2, 5, &[three, three]), member(3, 0, &[])]));
         assert!(is_live(&[ahead(), member(2, 0, &[]), member(3, 0, &[])]));
+        let restoring = Sighting { has_data: false, ..member(2, 6, &[(&[], &[]), three]) };
+        assert!(is_live(&[member(1, 5, &[three, three]), restoring]));
         // A learner is no candidate.
         assert!(!is_live(&[member(4, 5, &[three, three]), member(2, 0, &[]), member(3, 0, &[])]));
     }

@@ -306,7 +306,7 @@ impl Table {
     }
 
     fn claimants(&self, keys: &KeyRange) -> impl Iterator<Item = GroupId> {
-        let installing = self.incoming.iter().find(|(_, it)| it.contains(&keys.start));
+        let installing = self.incoming.iter().filter(|(_, it)| it.overlaps(keys));
         let holder = self.holder(&keys.start).map(|shard| shard.group);
         self.starting_in(keys).chain(holder).chain(installing.map(|(of, _)| of.0))
     }
@@ -417,6 +417,19 @@ mod tests {
             table.on_merged(GroupId(1), NodeId(2), &proof);
             assert_eq!(table.may_replace(GroupId(2), &after_another), is_proven);
         }
+    }
+
+    /// A restore goes on when its caller is gone, and the next call may name other keys.
+    #[tokio::test]
+    async fn restore_claims_only_keys_that_are_free_or_have_an_empty_member() {
+        let ([target, source], mut table) = (merging(1), Table::default());
+        table.put(target);
+        table.put(Record { stage: Stage::Empty, ..source });
+        assert_eq!(table.claim(GroupId(3), &KeyRange::new(b"a", b"z")), Err(GroupId(1)));
+        assert_eq!(table.claim(GroupId(3), &KeyRange::new(b"t", b"z")), Ok(vec![]));
+        assert_eq!(table.claim(GroupId(4), &KeyRange::new(b"m", b"z")), Err(GroupId(3)));
+        table.end_claim(GroupId(3));
+        assert_eq!(table.claim(GroupId(4), &KeyRange::new(b"m", b"z")), Ok(vec![GroupId(2)]));
     }
 
     /// The target would end an aborted merge while its own source is still frozen.

@@ -228,8 +228,8 @@ impl Operator<'_> {
         shards: &Shards,
         mut bounds: Vec<Option<Vec<u8>>>,
     ) -> Result<(), String> {
-        let (start, time_max) =
-            (bounds.remove(0).unwrap_or_default(), 40 * self.world.setup.election_timeout());
+        let (start, setup) = (bounds.remove(0).unwrap_or_default(), &self.world.setup);
+        let time_max = 40 * setup.election_timeout() + 2 * setup.response_time_max();
         let (mut keys, salvaged) = loop {
             let keys =
                 KeyRange { start: start.clone(), end: bounds.pop().ok_or("no part is salvaged")? };
