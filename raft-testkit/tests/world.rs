@@ -69,6 +69,13 @@ fn group_skips_no_review_while_an_agreement_is_due() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// A new leader may raise an agreement only once it has applied its first entry.
+#[test]
+fn group_skips_no_review_before_its_versions_are_agreed() {
+    let plan = WorldPlan::read(&mut &include_bytes!("agreement_after_replay.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// An operator promotes the destination of a move, and the old member is then cut off for good.
 #[test]
 fn abort_of_a_move_ends_although_its_destination_is_needed() {

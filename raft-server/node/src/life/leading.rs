@@ -30,8 +30,8 @@ pub(super) struct Leading {
     pub(super) is_opening: bool,
     /// Whether an earlier leader has appended a membership without an identity: the cluster has run before.
     has_served: bool,
-    /// Whether an agreement is due. Time alone may then bring up a duty, such as a question to a silent member.
-    pub(super) has_due_agreement: bool,
+    /// Whether the record has all that this node would put there. Until then time or an applied entry may bring up a duty.
+    pub(super) is_settled: bool,
     /// When it has last proposed a record.
     proposed_at: Option<Timestamp>,
 }
@@ -60,8 +60,8 @@ impl Leading {
         let is_explicit = own.is_strict && own.description.origin.is_some();
         let is_opening = !own.description.is_bound && (is_explicit || has_no_commands(core));
         let has_served = !own.is_strict && own.in_force.0 > core.log_base().index;
-        let (term, has_due_agreement) = (core.term(), false);
-        Self { term, since: now, is_opening, has_served, has_due_agreement, proposed_at: None }
+        let (term, is_settled) = (core.term(), false);
+        Self { term, since: now, is_opening, has_served, is_settled, proposed_at: None }
     }
 
     /// Whether the record in force is one that this leader has proposed a moment ago, and is not committed.
@@ -72,13 +72,15 @@ impl Leading {
 
     pub(super) fn next_duty(&mut self, view: View<'_>) -> Option<Duty> {
         let View { core, own, now, .. } = view;
-        self.has_due_agreement = view.raised(false).next().is_some();
-        if own
+        let is_recorded = own
             .recorded
             .as_ref()
-            .is_some_and(|it| it.is_established == own.description.is_established)
-            && !self.has_due_agreement
-        {
+            .is_some_and(|it| it.is_established == own.description.is_established);
+        self.is_settled = is_recorded && view.has_agreed_on_all();
+        if self.is_settled {
+            return None;
+        }
+        if is_recorded && view.raised(false).next().is_none() {
             let outdated = view.perhaps_upgraded();
             return (!outdated.is_empty()).then_some(Duty::Ask(outdated));
         }
@@ -179,16 +181,17 @@ impl<'a> View<'a> {
             })
     }
 
+    /// Whether the members have agreed on each version that this node supports.
+    fn has_agreed_on_all(self) -> bool {
+        self.own.description.supports.iter().all(|(name, version)| {
+            self.own.agreements.get(name).is_some_and(|it| it.version >= *version)
+        })
+    }
+
     /// The members that held back an agreement when they were last heard, a while ago. An upgraded member introduces
     /// itself, but that message may be lost.
     fn perhaps_upgraded(self) -> Vec<NodeId> {
         let own = &self.own.description.supports;
-        let is_agreed = |(name, version): &(String, u64)| {
-            self.own.agreements.get(name).is_some_and(|it| it.version >= *version)
-        };
-        if own.iter().all(is_agreed) {
-            return Vec::new();
-        }
         let is_due = |peer: &Peer| {
             let last = peer.asked_at.unwrap_or_default().max(peer.heard_at);
             self.now.since(last) >= UPGRADE_QUESTION_INTERVAL

@@ -213,8 +213,11 @@ impl Life {
 
     /// Whether appends and their responses leave it nothing to do at once.
     pub(crate) fn is_calm(&self) -> bool {
-        let agrees = self.leading.as_ref().is_some_and(|it| it.has_due_agreement);
-        self.listens_until.is_none() && !self.is_excluded() && !self.is_opening() && !agrees
+        self.listens_until.is_none()
+            && !self.is_excluded()
+            && !self.is_opening()
+            && self.leading.as_ref().is_none_or(|it| it.is_settled)
+            && !self.gate.iter().any(|it| it.lacks_upgrade(self.own.is_strict))
     }
 
     /// Prefetches what each step reads.
