@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{GroupId, Membership, NodeId};
-use raft_server_groups::shards::{KeyRange, LostRange, ShardBackup, ShardError, Shards};
+use raft_server_groups::shards::{Activity, KeyRange, LostRange, ShardBackup, ShardError, Shards};
 use raft_server_groups::{Finding, GroupError};
 use raft_server_node::Consistency;
 use raft_server_node::typed::decode;
@@ -244,8 +244,11 @@ impl Operator<'_> {
         };
         // Up to the first key at which the survivors begin or end.
         let (pieces, mut end) = (salvaged.pieces(), Some(start.clone()));
-        for piece in pieces.iter().take(if self.joins_pieces { usize::MAX } else { 1 }) {
-            if end.as_ref() == Some(&piece.keys.start) {
+        for piece in pieces {
+            // A frozen source is restored together with its target.
+            let is_source = matches!(piece.shard.activity(), Some(Activity::Frozen(_)));
+            let joins = self.joins_pieces || is_source || piece.keys.start == start;
+            if joins && end.as_ref() == Some(&piece.keys.start) {
                 end.clone_from(&piece.keys.end);
             }
         }
