@@ -319,7 +319,12 @@ impl Operator<'_> {
         let world = self.world;
         let (shards, host) =
             world.shards(node).zip(world.machines.host(node)).ok_or("it is down")?;
-        let time_max = 40 * world.setup.election_timeout();
+        let (time_max, held) = (40 * world.setup.election_timeout(), shards.list());
+        let empty = world.groups().into_iter().map(|it| (it.0, node));
+        world
+            .state()
+            .dispensable
+            .extend(empty.filter(|it| held.iter().all(|own| own.group != it.0)));
         let error = match shards
             .restore(group, members.clone(), &self.lost(keys), backup, time_max)
             .await

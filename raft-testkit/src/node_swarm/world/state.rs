@@ -42,6 +42,8 @@ pub(super) struct State {
     pub(super) shelf: BTreeMap<NodeId, (Arc<Disk>, Installation)>,
     /// The machines that never return.
     pub(super) left: BTreeSet<NodeId>,
+    /// The shards of which a founder had no data when it restored keys, and so may delete its member.
+    pub(super) dispensable: BTreeSet<(GroupId, NodeId)>,
     /// By the key for which each was opened.
     pub(super) idle_sessions: BTreeMap<u8, Vec<CommandId<'static>>>,
     pub(super) large_commands: u64,
@@ -79,6 +81,7 @@ impl World {
             installations: BTreeMap::new(),
             shelf: BTreeMap::new(),
             left: BTreeSet::new(),
+            dispensable: BTreeSet::new(),
             idle_sessions: BTreeMap::new(),
             large_commands: 0,
             has_load: true,

@@ -296,6 +296,7 @@ fn check_deletions(world: &World, node: NodeId, process: &Process) {
         if membership.is_voter(node)
             && membership.incarnation(node).is_some_and(is_gone)
             && world.has_data(group, &membership, node)
+            && !world.state().dispensable.contains(&(group, node))
         {
             let observed = format!("host {node} has deleted its member of group {group}");
             world.shared.violate("the library deletes no voter", &observed);
