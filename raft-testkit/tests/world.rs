@@ -76,6 +76,13 @@ fn group_skips_no_review_before_its_versions_are_agreed() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The state machine of the leader hangs, and the only voter in its reach needs a snapshot.
+#[test]
+fn leader_that_cannot_send_a_snapshot_withdraws() {
+    let plan = WorldPlan::read(&mut &include_bytes!("leader_without_snapshot.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// An operator promotes the destination of a move, and the old member is then cut off for good.
 #[test]
 fn abort_of_a_move_ends_although_its_destination_is_needed() {

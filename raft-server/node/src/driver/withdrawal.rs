@@ -2,11 +2,13 @@
 //!
 //! Responses keep a leader in office, also if they come from a voter that stores nothing, or if its own state machine hangs
 //! or its disk is full, and only a witness is in reach. The voters that follow it then refuse every other candidate. So such a leader seeks the
-//! silent voters through the followers that store its entries. If those that answer complete a quorum, it withdraws: it steps
+//! silent voters through the followers that store its entries, or wait in vain for them. If those that answer complete a quorum, it withdraws: it steps
 //! down, and for a while only votes and stores. If they are down it stays, and reads and snapshots go on.
 
+use std::collections::BTreeSet;
+
 use raft_core::recording::Note;
-use raft_core::{FollowerFinding, Input, NodeId, RoleKind};
+use raft_core::{Finding, FollowerFinding, FollowerNeed, Input, NodeId, RoleKind};
 
 use super::cycle::Driver;
 use super::health::{DOUBLINGS_MAX, TARGET};
@@ -54,8 +56,11 @@ impl Driver {
         let needed = if is_stalled { commit.next() } else { commit };
         let progress = self.core.status().progress;
         let storing = progress.iter().filter(|it| it.1.match_index >= needed).map(|it| *it.0);
-        let voters =
-            Vec::from_iter(storing.filter(|it| membership.is_voter(*it) && !silent.contains(it)));
+        let able =
+            BTreeSet::from_iter(storing.chain(findings.iter().filter_map(unserved_follower)));
+        let voters = Vec::from_iter(
+            able.into_iter().filter(|it| membership.is_voter(*it) && !silent.contains(it)),
+        );
         let leader = self.shared.identity.node;
         if membership.is_quorum(|it| it == leader || voters.contains(&it) || silent.contains(&it)) {
             for (&relay, &voter) in voters.iter().flat_map(|it| silent.iter().map(move |v| (it, v)))
@@ -150,4 +155,20 @@ impl Driver {
         self.core.note(self.now, Note::GivesWay(cause));
         self.step(Input::StepDown);
     }
+}
+
+/// The follower that stores nothing only because this leader has nothing to send: no snapshot, or not the entries.
+const fn unserved_follower(finding: &Finding) -> Option<NodeId> {
+    let Finding::Followers(FollowerFinding::Behind {
+        node,
+        need:
+            FollowerNeed::SnapshotWaiting
+            | FollowerNeed::SnapshotFailed { .. }
+            | FollowerNeed::FetchFailed,
+        ..
+    }) = *finding
+    else {
+        return None;
+    };
+    Some(node)
 }
