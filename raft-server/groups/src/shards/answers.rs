@@ -66,7 +66,7 @@ async fn answer(
 /// The route to the member on this host that has a key, if its shard owns the key now.
 async fn confirm(local: &Local, id: QuestionId, key: &[u8]) -> Option<Route> {
     let group = local.table().owner(key)?.shard.group;
-    is_current(local, group, 1, Some(id)).await.then_some(())?;
+    is_current(local, (id, group), 1, |_| true).await.then_some(())?;
     let leader = local.parts.registry.handle(group)?.leadership().leader;
     let table = local.table();
     let record =
@@ -76,22 +76,26 @@ async fn confirm(local: &Local, id: QuestionId, key: &[u8]) -> Option<Route> {
 }
 
 /// Whether the member on this host has applied all that its shard had committed before this call. It gets so many election
-/// timeouts. If it is overloaded, it gets more for as long as the question `patient` is repeated.
+/// timeouts. If it is overloaded, it gets as many again for as long as the question is repeated and `is_patient` agrees, which
+/// learns whether it has applied anything meanwhile.
 async fn is_current(
     local: &Local,
-    group: GroupId,
+    (id, group): (QuestionId, GroupId),
     timeouts: u32,
-    patient: Option<QuestionId>,
+    is_patient: impl Fn(bool) -> bool,
 ) -> bool {
     let Some(member) = local.parts.registry.handle(group) else { return false };
     let (election_timeout, _prompt) =
         (local.parts.settings.election_timeout_min, member.apply_promptly());
     let patience = async {
-        sleep(election_timeout.saturating_mul(timeouts)).await;
-        while patient.is_some_and(|id| lock(&local.questions).is_repeated(id, election_timeout))
-            && has_backlog(&member).await
-        {
-            sleep(election_timeout).await;
+        loop {
+            let applied = member.applied_index();
+            sleep(election_timeout.saturating_mul(timeouts)).await;
+            let is_awaited = lock(&local.questions).is_repeated(id, election_timeout);
+            let has_advanced = member.applied_index() > applied;
+            if !(is_awaited && is_patient(has_advanced) && has_backlog(&member).await) {
+                return;
+            }
         }
     };
     tokio::select! {
@@ -146,9 +150,10 @@ async fn sight(
 }
 
 async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<Sighting> {
-    // A recovery needs a current description only to end an operation.
+    // A recovery needs a current description only to end an operation, and a member that hangs must not hold it up.
     let is_busy = local.table().shard(group).is_some_and(|it| it.change.is_some());
-    let is_confirmed = is_current(local, group, CONFIRMATION_TIMEOUTS, is_busy.then_some(id)).await;
+    let is_patient = |has_advanced| is_busy && has_advanced;
+    let is_confirmed = is_current(local, (id, group), CONFIRMATION_TIMEOUTS, is_patient).await;
     let log = local.parts.log.recovered(group).await;
     let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
     (local.parts.registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
@@ -181,7 +186,7 @@ async fn capture(
 ) -> Result<Vec<Head>, ShardError> {
     let member = local.record(group).and_then(|_| local.parts.registry.handle(group));
     let member = member.ok_or(ShardError::NotHere(group))?;
-    if !is_current(local, group, 1, Some(id)).await {
+    if !is_current(local, (id, group), 1, |_| true).await {
         return Err(BackupError::NotCurrent(ReadError::TimedOut).into());
     }
     let captured = async {

@@ -287,7 +287,7 @@ impl<'a> Collector<'a> {
     async fn ask(&self, host: NodeId, question: Question) -> Result<Answer, ShardError> {
         let time_max = self.time_max;
         let late = format!(
-            "it has not sent its shard within {time_max:?}: check its disk, or allow more time"
+            "it has not sent its shard within {time_max:?}: check its disk, or allow more time once it has ended this attempt"
         );
         timeout(time_max, ask(self.local, host, question))
             .await

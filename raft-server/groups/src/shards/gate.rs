@@ -9,7 +9,6 @@ use raft_server_node::hosted::{Admission, SnapshotGate};
 
 use super::format::{Fact, Header, Record, read_header};
 use super::local::Local;
-use super::proof::Proof;
 use super::shard::{Change, Shard};
 use super::table::Table;
 
@@ -50,8 +49,7 @@ impl Gate {
 
     /// A restore does not ask for the proof again: a restart forgets it, and the log is reset by then.
     fn check_offer(&self, table: &Table, shard: &Shard) -> Result<(), StorageFailure> {
-        let proof = table.members.get(&self.group).and_then(|it| it.proof);
-        if let Some(Proof::Restore(new)) = proof {
+        if let Some(new) = table.restoring(&shard.keys) {
             return Err(StorageFailure::of(format!("this host restores its keys as shard {new}")));
         }
         let unproven = self.check(table, shard)?.filter(|&it| !table.may_replace(it, shard));

@@ -156,10 +156,19 @@ impl Table {
         Ok(empty)
     }
 
+    /// The new shard that has [claimed](Self::claim) one of these keys.
+    pub(super) fn restoring(&self, keys: &KeyRange) -> Option<GroupId> {
+        let mut claims = self.incoming.iter().filter(|(of, _)| of.1 == LogIndex::ZERO);
+        claims.find(|(_, it)| it.overlaps(keys)).map(|(of, _)| of.0)
+    }
+
     /// Ends a [claim](Self::claim).
     pub(super) fn end_claim(&mut self, group: GroupId) {
         self.end_installs(group, LogIndex::ZERO);
         self.unborn.remove(&group);
+        for member in self.members.values_mut() {
+            member.proof.take_if(|it| matches!(*it, Proof::Restore(by) if by == group));
+        }
     }
 
     /// Whether a member may hold the keys of a snapshot. Returns the frozen source that the snapshot replaces, if any. The
@@ -428,6 +437,7 @@ mod tests {
         assert_eq!(table.claim(GroupId(3), &KeyRange::new(b"a", b"z")), Err(GroupId(1)));
         assert_eq!(table.claim(GroupId(3), &KeyRange::new(b"t", b"z")), Ok(vec![]));
         assert_eq!(table.claim(GroupId(4), &KeyRange::new(b"m", b"z")), Err(GroupId(3)));
+        assert_eq!(table.restoring(&KeyRange::new(b"m", b"z")), Some(GroupId(3)));
         table.end_claim(GroupId(3));
         assert_eq!(table.claim(GroupId(4), &KeyRange::new(b"m", b"z")), Ok(vec![GroupId(2)]));
     }

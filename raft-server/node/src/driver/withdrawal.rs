@@ -56,8 +56,9 @@ impl Driver {
         let needed = if is_stalled { commit.next() } else { commit };
         let progress = self.core.status().progress;
         let storing = progress.iter().filter(|it| it.1.match_index >= needed).map(|it| *it.0);
-        let able =
-            BTreeSet::from_iter(storing.chain(findings.iter().filter_map(unserved_follower)));
+        // A healthy leader's snapshot is only slow, or the follower refuses it.
+        let unserved = findings.iter().filter(|_| self.health.own != Health::Healthy);
+        let able = BTreeSet::from_iter(storing.chain(unserved.filter_map(unserved_follower)));
         let voters = Vec::from_iter(
             able.into_iter().filter(|it| membership.is_voter(*it) && !silent.contains(it)),
         );

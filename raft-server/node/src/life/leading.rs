@@ -181,26 +181,33 @@ impl<'a> View<'a> {
             })
     }
 
-    /// Whether the members have agreed on each version that this node supports.
+    /// Whether the members have agreed on each version that this node supports, or only wait for the order to upgrade.
     fn has_agreed_on_all(self) -> bool {
         self.own.description.supports.iter().all(|(name, version)| {
-            self.own.agreements.get(name).is_some_and(|it| it.version >= *version)
+            let agreed = self.own.agreements.get(name).map(|it| it.version);
+            let managed = self.managed.filter(|_| name == AGREEMENT);
+            agreed >= Some(*version)
+                || managed.is_some_and(|it| agreed >= Some(it.version_wanted().into()))
+                    && !self.members().filter_map(|it| it.1).any(|it| self.holds_back(it))
+        })
+    }
+
+    /// Whether a full member has stated a lower version than this node.
+    fn holds_back(self, peer: &Peer) -> bool {
+        peer.introduced().is_some_and(|(it, _)| {
+            !it.sender.is_witness
+                && self.own.description.supports.iter().any(|(name, version)| {
+                    !it.sender.supports.iter().any(|it| it.0 == *name && it.1 >= *version)
+                })
         })
     }
 
     /// The members that held back an agreement when they were last heard, a while ago. An upgraded member introduces
     /// itself, but that message may be lost.
     fn perhaps_upgraded(self) -> Vec<NodeId> {
-        let own = &self.own.description.supports;
         let is_due = |peer: &Peer| {
             let last = peer.asked_at.unwrap_or_default().max(peer.heard_at);
-            self.now.since(last) >= UPGRADE_QUESTION_INTERVAL
-                && peer.introduced().is_some_and(|(it, _)| {
-                    !it.sender.is_witness
-                        && own.iter().any(|(name, version)| {
-                            !it.sender.supports.iter().any(|it| it.0 == *name && it.1 >= *version)
-                        })
-                })
+            self.now.since(last) >= UPGRADE_QUESTION_INTERVAL && self.holds_back(peer)
         };
         self.members().filter(|(_, peer)| peer.is_some_and(is_due)).map(|it| it.0).collect()
     }

@@ -141,10 +141,7 @@ impl Life {
             self.weigh_refusals(around);
         }
         // Followers exchange no messages, so nothing else would show that such a member is upgraded.
-        let Own { is_strict, in_force: (_, members), .. } = &*self.own;
-        let old =
-            self.gate.iter().filter(|it| it.lacks_upgrade(*is_strict) && members.contains(it.node));
-        self.ask_each(Vec::from_iter(old.map(|peer| peer.node)), CONFLICT_TIME, around);
+        self.ask_each(Vec::from_iter(self.members_without_upgrade()), CONFLICT_TIME, around);
         let (is_simulated, managed) = (shared.is_simulated, shared.managed.as_deref());
         let view = View { core, own: &self.own, gate: &self.gate, now, is_simulated, managed };
         match self.leading.as_mut()?.next_duty(view)? {
@@ -217,7 +214,13 @@ impl Life {
             && !self.is_excluded()
             && !self.is_opening()
             && self.leading.as_ref().is_none_or(|it| it.is_settled)
-            && !self.gate.iter().any(|it| it.lacks_upgrade(self.own.is_strict))
+            && self.members_without_upgrade().next().is_none()
+    }
+
+    fn members_without_upgrade(&self) -> impl Iterator<Item = NodeId> {
+        let Own { is_strict, in_force: (_, members), .. } = &*self.own;
+        let old = self.gate.iter().filter(|it| it.lacks_upgrade(*is_strict));
+        old.map(|it| it.node).filter(|&it| members.contains(it))
     }
 
     /// Prefetches what each step reads.
