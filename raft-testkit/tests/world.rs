@@ -83,6 +83,13 @@ fn leader_that_cannot_send_a_snapshot_withdraws() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// Several groups of a host that is cut off want to campaign early, and its disk hangs.
+#[test]
+fn groups_that_cannot_campaign_wait_for_their_timeouts() {
+    let plan = WorldPlan::read(&mut &include_bytes!("declined_campaigns.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// An operator promotes the destination of a move, and the old member is then cut off for good.
 #[test]
 fn abort_of_a_move_ends_although_its_destination_is_needed() {

@@ -353,6 +353,8 @@ impl GroupSchedule {
         let wants_election =
             turn.may_campaign && !self.has_ticked && (is_timed_out || self.campaigns_early(core));
         let campaigns = matches!(core.role(), RoleKind::PreCandidate | RoleKind::Candidate);
+        // The core has declined, as on a stalled disk. Such groups would pass their place on to each other without a pause.
+        self.is_early &= !(self.mode == Mode::Campaigning && self.has_ticked && !campaigns);
         let has_ended = match self.mode {
             // For another attempt it queues again.
             Mode::Campaigning => !campaigns || is_timed_out && wants_election,
