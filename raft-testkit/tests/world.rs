@@ -118,6 +118,13 @@ fn shard_is_recovered_whose_survivor_waits_for_a_lost_voter() {
     assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
 }
 
+/// One survivor has a frozen source, and another one a child that the target has split off after that merge.
+#[test]
+fn survivors_from_before_and_after_a_merge_are_salvaged_together() {
+    let plan = WorldPlan::read(&mut &include_bytes!("outdated_source.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("recoveries from a disaster"), 1);
+}
+
 /// A read waits behind the commands of the clients for many election timeouts.
 #[test]
 fn overloaded_shard_is_found_and_backed_up() {

@@ -173,6 +173,7 @@ async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<S
         has_data,
         can_vote,
         is_replaced,
+        heir: local.table().heir(group),
         is_confirmed,
         last,
     })

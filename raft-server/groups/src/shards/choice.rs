@@ -133,7 +133,7 @@ pub(super) fn best_first(mut survivors: Vec<&Sighting>) -> Vec<(Origin, &Sightin
 }
 
 /// The epochs of two shards have an order only if the keys have passed from one to the other. A shard that was created in place of
-/// a lost one begins at 0. A source that was merged away leaves by itself, once its host has the proof.
+/// a lost one begins at 0.
 pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
     let is_parent = |parent: &Shard, child: &Shard| {
         parent.history.is_some_and(|it| {
@@ -145,12 +145,14 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
     };
     let current = survivors.iter().filter(|it| !it.is_replaced);
     let mut pairs = current.clone().flat_map(|one| current.clone().map(move |other| (one, other)));
-    let unrelated = pairs.find(|(Sighting { shard: one, .. }, Sighting { shard: other, .. })| {
-        one.keys.contains(&other.keys.start)
-            && one.history != other.history
-            && !is_parent(one, other)
-            && !is_source(other, one)
-    });
+    let unrelated =
+        pairs.find(|(Sighting { shard: one, .. }, Sighting { shard: other, heir, .. })| {
+            one.keys.contains(&other.keys.start)
+                && one.history != other.history
+                && !is_parent(one, other)
+                && !is_source(other, one)
+                && *heir != Some(one.group)
+        });
     unrelated.map_or(Ok(()), |(one, other)| {
         Err(ShardError::Invalid(format!(
             "shard {} on host {} with {:?} and shard {} on host {} with {:?} may be unrelated: stop the host of the outdated one, or \

@@ -83,6 +83,8 @@ pub(super) struct Sighting {
     /// A member votes before it has its first snapshot.
     pub(super) can_vote: bool,
     pub(super) is_replaced: bool,
+    /// The shard that has its keys after a merge, if its host has the proof, and keeps it for a target that lags.
+    pub(super) heir: Option<GroupId>,
     /// Whether a leader has confirmed the description.
     pub(super) is_confirmed: bool,
     /// The end of its log.

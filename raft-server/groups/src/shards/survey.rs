@@ -119,6 +119,7 @@ impl Sighting {
             has_data,
             can_vote,
             is_replaced,
+            heir: None,
             is_confirmed,
             last,
         }

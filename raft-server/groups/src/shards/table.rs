@@ -247,6 +247,12 @@ impl Table {
         Some((holder, self.members.get(&holder)?.record.lineage.proof(history)?.clone()))
     }
 
+    /// The shard on another host that has proved the merge of this member.
+    pub(super) fn heir(&self, group: GroupId) -> Option<GroupId> {
+        let Proof::Merge { shard, .. } = self.members.get(&group)?.proof? else { return None };
+        Some(shard)
+    }
+
     /// Takes the proof of a merge from the member of a shard on another host.
     pub(super) fn on_merged(&mut self, shard: GroupId, host: NodeId, merged: &MergedShard) {
         let Some(&group) = self.starts.get(&merged.start) else { return };
