@@ -17,7 +17,7 @@ use super::engines::KEYS;
 use super::faults::take;
 use super::kinds::Kind;
 use super::plan::Step;
-use super::progress::PAUSE;
+use super::progress::{PAUSE, heal};
 use super::state::{FOR_GOOD, World};
 
 const TIME_MAX: Duration = Duration::from_secs(500);
@@ -219,7 +219,7 @@ impl Operator<'_> {
     fn renew(&mut self, node: NodeId) {
         self.stopped.remove(&node);
         self.world.wipe(node);
-        self.world.machines.place(node).down_until = Duration::ZERO;
+        heal(self.world, &(&BTreeSet::from_iter(self.world.machines.ids()) - &self.stopped));
     }
 
     /// Takes the boundaries of consecutive keys without an owner.
