@@ -290,7 +290,7 @@ impl GroupSchedule {
         }
         if signals.has(Signal::Offer) && self.mode != Mode::Asleep {
             let (leader, point) = self.slot.state().offer.take()?;
-            let agrees = core.leader() == Some(leader) && point_of(core) == point;
+            let agrees = core.leader() == Some(leader) && SleepPoint::of(core) == point;
             if !(agrees && self.fall_asleep(core, turn)) {
                 self.scheduler.watcher.with(|watch| watch.refuse(self.group(), leader));
             }
@@ -309,9 +309,10 @@ impl GroupSchedule {
         {
             return false;
         }
+        let point = SleepPoint::of(core);
         let falls_asleep = self.scheduler.watcher.with(|watch| {
             core.is_idle(|member| !watch.is_connected(member))
-                && watch.fall_asleep(self.group(), leader, point_of(core), core.membership())
+                && watch.fall_asleep(self.group(), leader, point, core.membership())
         });
         if falls_asleep {
             self.set_mode(Mode::Asleep);
@@ -465,8 +466,4 @@ impl Drop for GroupSchedule {
         self.set_leader(None);
         self.scheduler.budget.count(&mut self.share, 0);
     }
-}
-
-fn point_of(core: &Node) -> SleepPoint {
-    SleepPoint { term: core.term(), last: core.last_log().index }
 }

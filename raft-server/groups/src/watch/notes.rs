@@ -1,6 +1,6 @@
 //! What hosts tell each other about sleep. The format is in docs/internals/peer-protocol.md.
 
-use raft_core::{GroupId, LogIndex, NodeId, Term};
+use raft_core::{GroupId, LogIndex, Node, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 /// The state in which all members of a group sleep.
@@ -10,6 +10,12 @@ pub struct SleepPoint {
     pub term: Term,
     /// The last entry, which is applied.
     pub last: LogIndex,
+}
+
+impl SleepPoint {
+    pub(crate) fn of(core: &Node) -> Self {
+        Self { term: core.term(), last: core.last_log().index }
+    }
 }
 
 /// A note may be lost, and may overtake others. Variants keep their positions; new ones are appended.
