@@ -20,7 +20,6 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
         "commands repeated at another shard",
         "damaged logs that were refused",
         "deletions on advice",
-        "dropped shards",
         "machines of earlier clusters",
         "merges",
         "moves",
@@ -40,6 +39,13 @@ fn every_deployment_keeps_the_rules_during_the_faults() {
     // An excuse must not take the place of a rule.
     assert!(statistics.count("replacements by a healthy quorum") >= 26, "{statistics}");
     assert!(statistics.count("settled runs") >= 29, "{statistics}");
+}
+
+/// Only about one run in a hundred drops a shard, because most shards are in an operation then.
+#[test]
+fn keys_are_recovered_beside_a_dropped_shard() {
+    let statistics = WorldSwarm::of_seeds(111..120).run();
+    assert!(statistics.count("dropped shards") > 0, "{statistics}");
 }
 
 #[test]
