@@ -20,7 +20,6 @@ use crate::shared::Shared;
 
 /// Accepts connections until the endpoint is closed. Runs on the thread of the handshakes.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    shared.routes.log_strangers();
     while let Some(incoming) = shared.endpoint.accept().await {
         let address = incoming.remote_address();
         let source = Source::from(address.ip());

@@ -76,6 +76,7 @@ impl QuicTransport {
         let endpoint_config = datagram_size::endpoint_config();
         let (socket, routes) =
             config.network.bind_to_accept(config.listen, &handshakes).map_err(bind_error)?;
+        routes.log_strangers();
         let endpoint = config
             .network
             .endpoint_on(socket.clone(), endpoint_config, Some(server_config), handshakes.clone())

@@ -7,7 +7,6 @@ use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::cluster::Cluster;
 use super::dashboard::overview_with;
-use super::poll::until_contains;
 use super::program::{finish, program};
 use super::tls_files::write_certificate;
 
@@ -109,11 +108,7 @@ fn single_member_starts_with_such_a_certificate_and_warns() {
 fn other_protocol_at_the_peer_port_is_logged() {
     let cluster = Cluster::started(1);
     cluster.until_logged(1, "started");
-    // Strangers are logged once the thread of the handshakes has begun, which may be later.
-    let log_after_request = || {
-        let mut stream = TcpStream::connect(cluster.ports(1).peer).unwrap();
-        stream.write_all(b"GET /members HTTP/1.1\r\n\r\n").unwrap();
-        cluster.log(1)
-    };
-    until_contains(log_after_request, "rejected connection on peer endpoint");
+    let mut stream = TcpStream::connect(cluster.ports(1).peer).unwrap();
+    stream.write_all(b"GET /members HTTP/1.1\r\n\r\n").unwrap();
+    cluster.until_logged(1, "rejected connection on peer endpoint");
 }
