@@ -221,3 +221,21 @@ fn withdrawals_that_do_not_help_become_rarer() {
     let term = term(&mut c, 1).get();
     assert!((4..=7).contains(&term), "term {term}");
 }
+
+/// Its state machine is durable by itself, so the log is compacted without a snapshot.
+#[test]
+fn leader_whose_snapshots_fail_gives_way_if_its_quorum_needs_one() {
+    let (mut c, _) = led(nodes(3).config(|settings| *settings = Node::settings()).keep(0));
+    write(&mut c, 1, "a").unwrap();
+    c.cut_off(3);
+    write(&mut c, 1, "b").unwrap();
+    c.machine(1).state().capture_fails = true;
+    c.machine(1).state().durable = c.node_handle(1).applied_index();
+    write(&mut c, 1, "c").unwrap();
+    c.run_for(timeouts(4));
+    c.heal();
+    cut_from_leader(&mut c, 2);
+    let _ = c.propose(1, "stalled");
+    c.run_until(MINUTE, |c| c.machine(3).commands().len() >= 3);
+    assert_eq!(c.leading_node(), Some(2));
+}

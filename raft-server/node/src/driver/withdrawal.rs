@@ -56,8 +56,7 @@ impl Driver {
         let needed = if is_stalled { commit.next() } else { commit };
         let progress = self.core.status().progress;
         let storing = progress.iter().filter(|it| it.1.match_index >= needed).map(|it| *it.0);
-        // A healthy leader's snapshot is only slow, or the follower refuses it.
-        let unserved = findings.iter().filter(|_| self.health.own != Health::Healthy);
+        let unserved = findings.iter().filter(|_| self.lacks_snapshot());
         let able = BTreeSet::from_iter(storing.chain(unserved.filter_map(unserved_follower)));
         let voters = Vec::from_iter(
             able.into_iter().filter(|it| membership.is_voter(*it) && !silent.contains(it)),
@@ -91,6 +90,12 @@ impl Driver {
             let found = Some((own.incarnation, self.health.own));
             self.tell(from, HealthMessage::Search(Search { found, ..search }));
         }
+    }
+
+    /// Whether a follower waits in vain for a snapshot. Otherwise that is only slow, or the follower refuses it.
+    fn lacks_snapshot(&self) -> bool {
+        self.health.own != Health::Healthy
+            || self.shared.snapshots().is_some_and(|it| it.last_failure.read(Option::is_some))
     }
 
     /// `None` unless this node leads and serves nobody.
