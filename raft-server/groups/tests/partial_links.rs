@@ -1,18 +1,18 @@
-//! Five hosts of which one reaches only some of the others, in virtual time.
+//! Hosts of which one reaches only some of the others, in virtual time.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raft_core::NodeId;
 use raft_core::ports::PeerAddress;
+use raft_core::{Body, GroupId, NodeId};
 use raft_server_groups::GroupHost;
 use raft_transport_mem::Hub;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{builder, create, member};
-use crate::shards::site::Virtual;
+use crate::shards::site::{Site, Virtual};
 
 const LONG: Duration = Duration::from_secs(20);
 const RESERVE_BYTES: u64 = 1 << 20;
@@ -61,4 +61,31 @@ async fn leader_whose_quorum_lacks_space_gives_way_to_a_voter_with_a_better_one(
     sleep(LONG).await;
     member(&hosts[1], 0).propose("a".into()).await.unwrap();
     assert_eq!(member(&hosts[1], 0).leadership().leader, Some(NodeId(2)));
+}
+
+/// The third host still hears the leader, and refuses each pre-vote.
+#[tokio::test(start_paused = true)]
+async fn follower_that_lacks_only_its_leader_pauses_between_its_campaigns() {
+    for follower in [2, 3] {
+        let (site, shard) = (Site::new(3).await, GroupId(1));
+        site.found(shard, Default::default(), &[1, 2, 3]).await;
+        site.member(1, shard)
+            .await
+            .transfer_leadership_within(Some(NodeId(1)), LONG)
+            .await
+            .unwrap();
+        sleep(LONG).await;
+        let timeouts = LONG.div_duration_f32(GroupHost::settings().election_timeout_min) as u32;
+        let pre_votes = Arc::<AtomicU32>::default();
+        let counted = Arc::clone(&pre_votes);
+        // Time stands still while messages are exchanged.
+        site.drop_messages(move |it| {
+            matches!(it.body(), Body::PreVote(_))
+                && counted.fetch_add(1, Ordering::Relaxed) > 10 * timeouts
+        });
+        site.hub.cut(NodeId(1), NodeId(follower));
+        sleep(LONG).await;
+        let pre_votes = pre_votes.load(Ordering::Relaxed);
+        assert!((1..=4 * timeouts).contains(&pre_votes), "{pre_votes} in {timeouts} timeouts");
+    }
 }

@@ -354,8 +354,6 @@ impl GroupSchedule {
         let wants_election =
             turn.may_campaign && !self.has_ticked && (is_timed_out || self.campaigns_early(core));
         let campaigns = matches!(core.role(), RoleKind::PreCandidate | RoleKind::Candidate);
-        // The core has declined, as on a stalled disk. Such groups would pass their place on to each other without a pause.
-        self.is_early &= !(self.mode == Mode::Campaigning && self.has_ticked && !campaigns);
         let has_ended = match self.mode {
             // For another attempt it queues again.
             Mode::Campaigning => !campaigns || is_timed_out && wants_election,
@@ -380,7 +378,7 @@ impl GroupSchedule {
         Some(if is_stalled { Input::StepDown } else { Input::Tick })
     }
 
-    /// It is decided once the host is connected to a quorum.
+    /// It is decided once the group could win. A hopeless one waits for its timeout: each refusal would begin another campaign.
     fn campaigns_early(&mut self, core: &Node) -> bool {
         if !self.is_early {
             return false;
@@ -389,7 +387,7 @@ impl GroupSchedule {
         let first = self.scheduler.watcher.with(|watch| {
             let is_available = |voter| voter == own || watch.is_connected(voter);
             watch
-                .reaches_quorum(membership)
+                .could_win(self.former_leader, membership)
                 .then(|| first_voter(self.group(), membership, is_available))
         });
         self.is_early = first.is_none_or(|first| first == Some(own));

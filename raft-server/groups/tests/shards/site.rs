@@ -24,8 +24,8 @@ pub(super) const LONG: Duration = Duration::from_secs(20);
 /// The incarnations of two disks are so far apart.
 const DISK_DISTANCE: u64 = 1 << 32;
 
-pub(super) struct Site {
-    pub(super) hub: Hub,
+pub(crate) struct Site {
+    pub(crate) hub: Hub,
     pub(super) disks: BTreeMap<u64, Disk>,
     hosts: BTreeMap<u64, GroupHost>,
     inboxes: Arc<Mutex<BTreeMap<NodeId, Arc<dyn Inbox>>>>,
@@ -64,7 +64,7 @@ pub(super) enum Clock {
 pub(crate) struct Virtual(pub(crate) Instant);
 
 impl Site {
-    pub(super) async fn new(count: u64) -> Self {
+    pub(crate) async fn new(count: u64) -> Self {
         Self::running(Program::Plain, count).await
     }
 
@@ -169,7 +169,7 @@ impl Site {
         sleep(LONG).await;
     }
 
-    pub(super) fn drop_messages(&self, is_dropped: impl FnMut(&Message) -> bool + Send + 'static) {
+    pub(crate) fn drop_messages(&self, is_dropped: impl FnMut(&Message) -> bool + Send + 'static) {
         *self.filter.lock().unwrap() = Box::new(is_dropped);
     }
 
@@ -186,13 +186,13 @@ impl Site {
         Shards::of(self.host(node)).unwrap()
     }
 
-    pub(super) async fn member(&self, node: u64, group: GroupId) -> NodeHandle {
+    pub(crate) async fn member(&self, node: u64, group: GroupId) -> NodeHandle {
         until("the member runs", || self.host(node).group(group).is_some()).await;
         self.host(node).group(group).unwrap()
     }
 
     /// Creates a shard, and waits until each founder has its first key as a word.
-    pub(super) async fn found(&self, group: GroupId, keys: KeyRange, nodes: &[u64]) {
+    pub(crate) async fn found(&self, group: GroupId, keys: KeyRange, nodes: &[u64]) {
         for &node in nodes {
             let founders = voters(nodes.iter().copied());
             self.at(node).create(group, keys.clone(), founders).await.unwrap();
