@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use raft_core::LogId;
+use raft_core::{GroupId, LogId};
 use raft_server_node::HistoryId;
 use raft_server_node::hosted::child_history;
 
@@ -20,28 +20,41 @@ pub(super) struct Choice<'a> {
     found: Vec<(Piece, Option<Unconfirmed>, Origin)>,
 }
 
-/// Which survivor a piece is from. A piece only fills the gaps between those of a higher origin.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Which survivor a piece is from.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// Whether no other shard has replaced its shard.
+    history: History,
+    /// Whether no other shard has replaced its shard. Otherwise it only fills gaps.
     is_current: bool,
     /// Of one history, the log with the highest last entry has every acknowledged write that any log has. But it may have skipped
-    /// a split, and then lacks the keys of the child.
+    /// a split, and then lacks the keys of the child. The other logs only fill such gaps.
     is_best_log: bool,
 }
 
+type History = (GroupId, Option<u64>);
+
 impl Origin {
-    pub(super) const BEST: Self = Self { is_current: true, is_best_log: true };
+    /// That of the only survivor.
+    pub(super) const fn sole(group: GroupId) -> Self {
+        Self { history: (group, None), is_current: true, is_best_log: true }
+    }
 }
 
-/// The higher one is the later state of a key.
+/// Between histories, the higher one is the later state of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    origin: Origin,
+    is_current: bool,
     epoch: u64,
     /// Whether it continues the state of a frozen source with that epoch.
     follows_merge: bool,
+    is_best_log: bool,
     last: LogId,
+}
+
+struct Candidate {
+    history: History,
+    rank: Rank,
+    piece: Piece,
 }
 
 impl<'a> Choice<'a> {
@@ -53,6 +66,7 @@ impl<'a> Choice<'a> {
         }
     }
 
+    /// Takes the survivors in the order of [`best_first`].
     pub(super) fn add(&mut self, pieces: Vec<(Piece, Head)>, origin: Origin) {
         for (piece, Head { shard, merge, .. }) in pieces {
             self.shards.push(shard);
@@ -60,24 +74,33 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// Whether a survivor with these keys may be chosen for one of them. Best logs are compared with each other.
-    pub(super) fn needs(&self, keys: &KeyRange, origin: Origin) -> bool {
-        let precedes = |it: Origin| it > origin || it == origin && !origin.is_best_log;
-        let found = self.candidates().into_iter().filter(|it| precedes(it.0.origin));
-        let mut found = Vec::from_iter(found.map(|it| it.1.keys));
+    /// Whether a survivor may be chosen for one of its keys. Best logs are compared with each other.
+    pub(super) fn needs(&self, shard: &Shard, origin: Origin) -> bool {
+        let epoch = if origin.is_best_log { u64::MAX } else { shard.epoch };
+        let precedes = |it: &Candidate| {
+            it.history == origin.history
+                || (it.rank.is_current, it.rank.epoch) > (origin.is_current, epoch)
+        };
+        let found = self.candidates().into_iter().filter(precedes);
+        let mut found = Vec::from_iter(found.map(|it| it.piece.keys));
         found.sort_by(|one, other| one.start.cmp(&other.start));
-        keys.within(self.keys).is_some_and(|it| it.first_gap(found.iter()).is_some())
+        shard.keys.within(self.keys).is_some_and(|it| it.first_gap(found.iter()).is_some())
     }
 
     /// Ascending by their keys.
     pub(super) fn pieces(&self) -> Vec<Piece> {
-        let mut candidates = self.candidates();
-        candidates.sort_by_key(|it| Reverse(it.0));
-        let bounds =
-            candidates.iter().flat_map(|(_, it)| it.keys.end.iter().chain([&it.keys.start]));
+        let candidates = self.candidates();
+        let bounds = candidates.iter().map(|it| &it.piece.keys);
+        let bounds = bounds.flat_map(|it| it.end.iter().chain([&it.start]));
         let (bounds, mut pieces) = (BTreeSet::from_iter(bounds), Vec::<Piece>::new());
         for (start, end) in bounds.iter().zip(bounds.iter().skip(1).map(Some).chain([None])) {
-            let Some((_, latest)) = candidates.iter().find(|it| it.1.keys.contains(start)) else {
+            let mut histories = BTreeSet::new();
+            let first_of_each = candidates
+                .iter()
+                .filter(|it| it.piece.keys.contains(start) && histories.insert(it.history));
+            let Some(Candidate { piece: latest, .. }) =
+                first_of_each.min_by_key(|it| Reverse(it.rank))
+            else {
                 continue;
             };
             let keys = KeyRange { start: start.to_vec(), end: end.map(|it| it.to_vec()) };
@@ -91,13 +114,14 @@ impl<'a> Choice<'a> {
     }
 
     /// A merge that is not confirmed raises no epoch: both shards may have gone on without it.
-    fn candidates(&self) -> Vec<(Rank, Piece)> {
+    fn candidates(&self) -> Vec<Candidate> {
         let mut candidates = Vec::new();
-        for (piece, merge, origin) in &self.found {
+        for &(ref piece, ref merge, Origin { history, is_current, is_best_log }) in &self.found {
             let mut add = |part: &KeyRange, epoch, follows_merge| {
-                let rank = Rank { origin: *origin, epoch, follows_merge, last: piece.last };
+                let rank = Rank { is_current, epoch, follows_merge, is_best_log, last: piece.last };
                 let keys = piece.keys.within(part).and_then(|it| it.within(self.keys));
-                candidates.extend(keys.map(|keys| (rank, Piece { keys, ..piece.clone() })));
+                let piece = keys.map(|keys| Piece { keys, ..piece.clone() });
+                candidates.extend(piece.map(|piece| Candidate { history, rank, piece }));
             };
             let Some(Unconfirmed { target_epoch, source }) = merge else {
                 add(self.keys, piece.shard.epoch, false);
@@ -119,17 +143,31 @@ impl<'a> Choice<'a> {
 /// The order in which survivors are read.
 pub(super) fn best_first(mut survivors: Vec<&Sighting>) -> Vec<(Origin, &Sighting)> {
     let history = |it: &Sighting| (it.shard.group, it.shard.history);
-    let replaced =
+    let mut replaced =
         BTreeSet::from_iter(survivors.iter().filter(|it| it.is_replaced).map(|it| history(it)));
+    // A restore of some keys of a target does not name its former source, whose state is older still.
+    let is_merged_into_replaced = |source: &Sighting| {
+        let mut heirs = survivors.iter().filter(|it| replaced.contains(&history(it)));
+        heirs.any(|it| it.shard.supersedes(&source.shard) && passes_keys_to(source, &it.shard))
+    };
+    let merged = survivors.iter().filter(|it| is_merged_into_replaced(it));
+    replaced.extend(Vec::from_iter(merged.map(|it| history(it))));
     survivors.sort_by_key(|it| Reverse(it.last));
     let mut seen = BTreeSet::new();
     let mut origin = |it| Origin {
+        history: history(it),
         is_current: !replaced.contains(&history(it)),
         is_best_log: seen.insert(history(it)),
     };
     let mut ranked = Vec::from_iter(survivors.into_iter().map(|it| (origin(it), it)));
-    ranked.sort_by_key(|it| Reverse(it.0));
+    ranked.sort_by_key(|(it, _)| Reverse((it.is_current, it.is_best_log)));
     ranked
+}
+
+/// Whether a survivor is frozen for this shard, or knows that this shard has the proof of its merge.
+fn passes_keys_to(source: &Sighting, shard: &Shard) -> bool {
+    source.heir == Some(shard.group)
+        || source.shard.frozen().is_some_and(|it| it.target == shard.group)
 }
 
 /// The epochs of two shards have an order only if the keys have passed from one to the other. A shard that was created in place of
@@ -140,19 +178,15 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
             Some(child_history(HistoryId(it), child.since.index).0) == child.history
         })
     };
-    let is_source = |source: &Shard, target: &Shard| {
-        source.frozen().is_some_and(|it| it.target == target.group)
-    };
     let current = survivors.iter().filter(|it| !it.is_replaced);
     let mut pairs = current.clone().flat_map(|one| current.clone().map(move |other| (one, other)));
-    let unrelated =
-        pairs.find(|(Sighting { shard: one, .. }, Sighting { shard: other, heir, .. })| {
-            one.keys.contains(&other.keys.start)
-                && one.history != other.history
-                && !is_parent(one, other)
-                && !is_source(other, one)
-                && *heir != Some(one.group)
-        });
+    let unrelated = pairs.find(|(one, other)| {
+        one.shard.keys.contains(&other.shard.keys.start)
+            && one.shard.history != other.shard.history
+            && !is_parent(&one.shard, &other.shard)
+            && !passes_keys_to(other, &one.shard)
+            && !passes_keys_to(one, &other.shard)
+    });
     unrelated.map_or(Ok(()), |(one, other)| {
         Err(ShardError::Invalid(format!(
             "shard {} on host {} with {:?} and shard {} on host {} with {:?} may be unrelated: stop the host of the outdated one, or \
@@ -164,7 +198,7 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{GroupId, Incarnation, LogIndex, Membership, NodeId, Term};
+    use raft_core::{Incarnation, LogIndex, Membership, NodeId, Term};
 
     use super::super::shard::{Change, Merge};
     use super::*;
@@ -195,19 +229,69 @@ mod tests {
         {
             let last = LogId::new(Term(term), LogIndex(9));
             let piece = Piece { keys: shard.keys.clone(), shard: shard.clone(), last, state };
-            choice.add(vec![(piece, Head { shard, last, merge })], Origin::BEST);
+            let origin = Origin::sole(shard.group);
+            choice.add(vec![(piece, Head { shard, last, merge })], origin);
         }
         choice.pieces().iter().map(|it| (it.keys.start[0], it.shard.group.get())).collect()
     }
 
+    fn survivor(host: u64, shard: Shard, index: u64) -> Sighting {
+        let last = LogId::new(Term(1), LogIndex(index));
+        Sighting { last, ..Sighting::of_empty(NodeId(host), shard, Incarnation(1)) }
+    }
+
+    /// The first key and the host of each piece, if the survivors have applied their logs.
+    fn salvaged(survivors: &[Sighting]) -> Vec<(u8, usize)> {
+        let all = KeyRange::default();
+        let mut choice = Choice::new(&all, survivors);
+        for (origin, Sighting { host, shard, last, .. }) in best_first(survivors.iter().collect()) {
+            if choice.needs(shard, origin) {
+                let (shard, last, state) = (shard.clone(), *last, host.get().try_into().unwrap());
+                let piece = Piece { keys: shard.keys.clone(), shard: shard.clone(), last, state };
+                choice.add(vec![(piece, Head { shard, last, merge: None })], origin);
+            }
+        }
+        choice.pieces().iter().map(|it| (it.keys.start[0], it.state)).collect()
+    }
+
+    /// Host 3 has skipped a split by a snapshot, and has not joined its child.
+    #[test]
+    fn gap_of_the_best_log_is_filled_with_the_highest_epoch() {
+        let skipped = survivor(3, shard(1, [b"a", b"m"], 3), 30);
+        let source = survivor(1, shard(2, [b"m", b"z"], 1), 50);
+        for (epoch, host) in [(2, 2), (0, 1)] {
+            let lagging = survivor(2, shard(1, [b"a", b"z"], epoch), 20);
+            assert_eq!(
+                salvaged(&[source.clone(), lagging, skipped.clone()]),
+                [(b'a', 3), (b'm', host)]
+            );
+        }
+    }
+
+    #[test]
+    fn source_does_not_outrank_the_replaced_shard_that_has_merged_it() {
+        let target = Sighting { is_replaced: true, ..survivor(2, shard(1, [b"a", b"z"], 2), 20) };
+        let other = survivor(1, shard(2, [b"m", b"z"], 1), 50);
+        let source = Sighting { heir: Some(GroupId(1)), ..other.clone() };
+        assert_eq!(salvaged(&[source, target.clone()]), [(b'a', 2)]);
+        assert_eq!(salvaged(&[other, target]), [(b'a', 2), (b'm', 1)]);
+    }
+
+    #[test]
+    fn source_is_related_to_an_heir_with_the_same_first_key() {
+        let (other, heir) =
+            (survivor(1, shard(2, [b"m", b"z"], 1), 5), survivor(2, shard(3, [b"m", b"z"], 3), 9));
+        check_related(&[&other, &heir]).unwrap_err();
+        check_related(&[&Sighting { heir: Some(GroupId(3)), ..other }, &heir]).unwrap();
+    }
+
     #[test]
     fn best_log_of_a_replaced_shard_is_read_first_whatever_it_has_applied() {
-        let survivor = |host, epoch, index| Sighting {
+        let replaced = |host, epoch, index| Sighting {
             is_replaced: true,
-            last: LogId::new(Term(1), LogIndex(index)),
-            ..Sighting::of_empty(NodeId(host), shard(1, [b"a", b"z"], epoch), Incarnation(1))
+            ..survivor(host, shard(1, [b"a", b"z"], epoch), index)
         };
-        let (applied, longest) = (survivor(1, 1, 100), survivor(2, 0, 105));
+        let (applied, longest) = (replaced(1, 1, 100), replaced(2, 0, 105));
         assert_eq!(best_first(vec![&applied, &longest])[0].1.host, NodeId(2));
     }
 

@@ -116,7 +116,7 @@ pub(super) async fn settle(local: &Arc<Local>, group: GroupId) -> Result<(), Sha
         };
         let removed_at =
             if let Proof::Removal { applied, .. } = proof { Some(applied) } else { None };
-        if !local.table().begin_leaving(group, removed_at) {
+        if !local.table().begin_leaving(group, removed_at, is_destroyed) {
             // A snapshot of its target may replace it.
             let final_proof = Some(proof).filter(|_| is_destroyed);
             local.table().members.entry(group).and_modify(|it| it.proof = it.proof.or(final_proof));

@@ -212,11 +212,14 @@ fn judge(
 ) -> Verdict {
     let (pinned, incarnation) =
         (shard.incarnation(local.node()), local.incarnation_in(shard, None));
+    // A replaced member keeps its keys until it is destroyed, and is reported for that.
+    let beside =
+        |own| if table.is_replaced(own) { Verdict::Leave } else { Verdict::Unrelated(Some(own)) };
     if pinned == Some(incarnation) {
         // It names this very disk, and may need this member to elect a leader. A parent that still has the key may be about to
         // create the member, with its data.
         let is_claimed = table.claimant(&KeyRange::single(&shard.keys.start)).is_some();
-        let outdated = table.superseded_by(shard).next().map(|it| Verdict::Unrelated(Some(it)));
+        let outdated = table.superseded_by(shard).next().map(beside);
         return if is_claimed {
             outdated.unwrap_or(Verdict::Leave)
         } else {
@@ -227,7 +230,7 @@ fn judge(
         let lags = |it: &Shard| it.may_precede_split_of(shard) || shard.may_precede_split_of(it);
         let is_explained = table.shard(own).is_some_and(lags)
             || shard.history.is_some_and(|it| table.proof(it, &shard.keys.start).is_some());
-        return if is_explained { Verdict::Leave } else { Verdict::Unrelated(Some(own)) };
+        return if is_explained { Verdict::Leave } else { beside(own) };
     }
     if !shard.has(local.node()) && !is_destination {
         return Verdict::Leave;

@@ -107,7 +107,7 @@ impl Shards {
         let pieces =
             collector.fetch(self.local.node(), Question::Salvage(group)).await.map(|found| {
                 let mut choice = Choice::new(&all, &[]);
-                choice.add(found, Origin::BEST);
+                choice.add(found, Origin::sole(group));
                 choice.pieces()
             });
         collector.finish(pieces).await
@@ -318,7 +318,7 @@ async fn choose(
     survivors: Vec<&Sighting>,
 ) -> Result<Vec<Piece>, ShardError> {
     for (origin, Sighting { host, shard, .. }) in best_first(survivors) {
-        if choice.needs(&shard.keys, origin) {
+        if choice.needs(shard, origin) {
             choice.add(collector.fetch(*host, Question::Salvage(shard.group)).await?, origin);
         }
     }

@@ -131,6 +131,10 @@ impl Table {
         Some(&self.members.get(&self.holder(key)?.group)?.record).filter(|it| !it.is_replaced())
     }
 
+    pub(super) fn is_replaced(&self, group: GroupId) -> bool {
+        self.members.get(&group).is_some_and(|it| it.record.is_replaced())
+    }
+
     /// A member that claims one of these keys.
     pub(super) fn claimant(&self, keys: &KeyRange) -> Option<GroupId> {
         self.claimants(keys).next()
@@ -196,10 +200,17 @@ impl Table {
         self.shard(merge.source).filter(|it| stays && it.frozen() == Some(merge) && is_named(it))
     }
 
-    /// Decides to remove a member, unless a target on this host may still apply its merge.
-    pub(super) fn begin_leaving(&mut self, group: GroupId, removed_at: Option<LogIndex>) -> bool {
-        let merge = self.shard(group).and_then(Shard::frozen);
-        let source = merge.and_then(|merge| self.source_of(merge.target));
+    /// Decides to remove a member, unless a target on this host may still apply its merge. A replaced target does so only in
+    /// a salvage, which does not stand against the order to destroy the member.
+    pub(super) fn begin_leaving(
+        &mut self,
+        group: GroupId,
+        removed_at: Option<LogIndex>,
+        is_destroyed: bool,
+    ) -> bool {
+        let target = self.shard(group).and_then(Shard::frozen).map(|it| it.target);
+        let target = target.filter(|&it| !(is_destroyed && self.is_replaced(it)));
+        let source = target.and_then(|it| self.source_of(it));
         let is_needed = source.is_some_and(|source| source.group == group);
         let member = self.members.get_mut(&group).filter(|_| !is_needed);
         member.map(|it| (it.is_leaving, it.removed_at) = (true, removed_at)).is_some()

@@ -185,6 +185,24 @@ async fn frozen_source_is_recovered_together_with_its_lost_target() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replaced_target_does_not_keep_a_source_that_is_destroyed() {
+    let mut site = Site::with_two_shards(Program::Plain, 4).await;
+    lead_at_1(&site).await;
+    site.drop_messages(|it| it.group == RIGHT && it.to == NodeId(2));
+    let shards = site.at(1);
+    tokio::spawn(async move { shards.merge(LEFT, b"m", PATIENCE).await });
+    until_activity(&site, 3, b"a", Activity::Merging(RIGHT)).await;
+    until_activity(&site, 3, b"z", Activity::Frozen(LEFT)).await;
+    lose(&mut site, &[1, 2]).await;
+    let backup = site.at(4).salvage(&from(b"", &[1, 2]), None, PATIENCE).await.unwrap();
+    restore(&site, &[4], &from(b"", &[1, 2]), &backup).await;
+    until_replaced(&site, 3, LEFT).await;
+    site.host(3).destroy(RIGHT).await.unwrap();
+    Site::let_time_pass().await;
+    site.at(3).create(GroupId(7), KeyRange::new(b"m", b"n"), voters([3])).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn live_target_ends_its_merge_with_a_lost_source() {
     let site = Site::with_two_shards(Program::Plain, 4).await;
     lead_at_1(&site).await;
@@ -281,4 +299,19 @@ async fn replaced_member_is_salvaged_only_where_no_other_has_survived() {
     lose(&mut site, &[6]).await;
     let backup = site.at(1).salvage(&from(b"m", &[4, 5, 6]), None, PATIENCE).await.unwrap();
     assert!(backup.pieces().iter().map(|it| it.shard.group).eq([GroupId(3), RIGHT]), "{backup:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_member_is_not_reported_as_unrelated_to_its_successor() {
+    let mut site = apart(Program::Plain).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    lose(&mut site, &[4, 5]).await;
+    restore(&site, &[6], &from(b"m", &[4, 5]), &backup).await;
+    until_replaced(&site, 3, RIGHT).await;
+    // The leader describes its shard to the destination for as long as the move waits.
+    site.at(6).move_member(NEW, NodeId(6), NodeId(3), LONG).await.unwrap_err();
+    let findings = site.host(3).explain().findings;
+    assert!(findings.contains(&Finding::ReplacedShard { shard: RIGHT, by: NEW }));
+    let is_unrelated = |it: &Finding| matches!(it, Finding::UnrelatedShard { .. });
+    assert!(!findings.iter().any(is_unrelated), "{findings:?}");
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{GroupId, Membership, NodeId};
-use raft_server_groups::shards::{Activity, KeyRange, LostRange, ShardBackup, ShardError, Shards};
+use raft_server_groups::shards::{
+    Activity, KeyRange, LostRange, Piece, ShardBackup, ShardError, Shards,
+};
 use raft_server_groups::{Finding, GroupError};
 use raft_server_node::Consistency;
 use raft_server_node::typed::decode;
@@ -22,6 +24,8 @@ use super::state::{FOR_GOOD, World};
 
 const TIME_MAX: Duration = Duration::from_secs(500);
 const BACKUP_ATTEMPTS: u32 = 40;
+/// The advice after which the operator tries a narrower range.
+const OTHER_RANGE: [&str; 2] = ["first recover only", "both shards at once"];
 
 /// For each key, how many of its numbers must still be there.
 type Lengths = BTreeMap<u8, u64>;
@@ -238,16 +242,14 @@ impl Operator<'_> {
                 Err(error) if error.to_string().contains("restore a backup") => {
                     break (keys, ShardBackup::default());
                 }
-                Err(error) if error.to_string().contains("first recover only") => {}
+                Err(error) if OTHER_RANGE.iter().any(|it| error.to_string().contains(it)) => {}
                 Err(error) => return Err(format!("salvage of {keys:?}: {error}")),
             }
         };
         // Up to the first key at which the survivors begin or end.
         let (pieces, mut end) = (salvaged.pieces(), Some(start.clone()));
         for piece in pieces {
-            // A frozen source is restored together with its target.
-            let is_source = matches!(piece.shard.activity(), Some(Activity::Frozen(_)));
-            let joins = self.joins_pieces || is_source || piece.keys.start == start;
+            let joins = self.joins_pieces || piece.keys.start == start || self.is_source(piece);
             if joins && end.as_ref() == Some(&piece.keys.start) {
                 end.clone_from(&piece.keys.end);
             }
@@ -267,6 +269,15 @@ impl Operator<'_> {
         self.restored.extend(self.backup.1.iter().filter(|(key, _)| keys.contains(&[**key])));
         self.world.count("restored backups");
         self.restore(&keys, &self.backup.0.clone()).await
+    }
+
+    /// A frozen source is restored together with its target, also if only the rest of its log thaws it.
+    fn is_source(&self, piece: &Piece) -> bool {
+        let hosts = self.world.machines.ids().into_iter().filter_map(|it| self.world.shards(it));
+        let applied = hosts.flat_map(|it| it.list()).filter(|it| it.keys.start == piece.keys.start);
+        applied
+            .chain([piece.shard.clone()])
+            .any(|it| matches!(it.activity(), Some(Activity::Frozen(_))))
     }
 
     fn lost(&self, keys: &KeyRange) -> LostRange {
