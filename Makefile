@@ -280,18 +280,18 @@ dashboard-pictures: server ## Take pictures of the dashboard of real nodes; need
 	@scripts/dashboard_pictures.py "$(SERVER)" "$(TARGET_DIR)/dashboard"
 
 swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds, as many with an operator who makes mistakes, and hosts of many groups and of shards with a quarter of them
-	$(CARGO) build --workspace --bin raft-testkit
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --cores --seeds 0..$$((5 * $(SEEDS)))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --cores --seeds 1000000..$$((1000000 + $(SEEDS)))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --operator --seeds 1000000..$$((1000000 + $(SEEDS) / 10))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --world --seeds 0..$(SEEDS) $$([ $(SEEDS) -lt 2000 ] || echo --pairs)
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --seeds 0..$$(($(SEEDS) / 10))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --operator --seeds 0..$$(($(SEEDS) / 8))
-	"$(TARGET_DIR)/debug/raft-testkit" swarm --in-world --groups --seeds 0..$$(($(SEEDS) / 40))
+	$(CARGO) build --release -p raft-testkit
+	"$(TARGET_DIR)/release/raft-testkit" swarm --cores --seeds 0..$$((5 * $(SEEDS)))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --cores --seeds 1000000..$$((1000000 + $(SEEDS)))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --seeds 0..$(SEEDS)
+	"$(TARGET_DIR)/release/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
+	"$(TARGET_DIR)/release/raft-testkit" swarm --operator --seeds 1000000..$$((1000000 + $(SEEDS) / 10))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --world --seeds 0..$(SEEDS) $$([ $(SEEDS) -lt 2000 ] || echo --pairs)
+	"$(TARGET_DIR)/release/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --seeds 0..$$(($(SEEDS) / 10))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --operator --seeds 0..$$(($(SEEDS) / 8))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --groups --seeds 0..$$(($(SEEDS) / 40))
 
 server-swarm: prerequisites ## Run the random tests of the key-value server and of its store with more seeds than `make test`
 	CLIENT_SEEDS=100 KV_SEEDS=40 $(CARGO) test -p raft-server-daemon -p raft-server-store -p same-features -- simulated:: random
