@@ -75,7 +75,8 @@ async fn follower_that_lacks_only_its_leader_pauses_between_its_campaigns() {
             .await
             .unwrap();
         sleep(LONG).await;
-        let timeouts = LONG.div_duration_f32(GroupHost::settings().election_timeout_min) as u32;
+        let timeouts = LONG.as_millis() / GroupHost::settings().election_timeout_min.as_millis();
+        let timeouts = u32::try_from(timeouts).unwrap();
         let pre_votes = Arc::<AtomicU32>::default();
         let counted = Arc::clone(&pre_votes);
         // Time stands still while messages are exchanged.
