@@ -89,6 +89,13 @@ fn leader_that_cannot_send_a_snapshot_withdraws() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The machine lacks a shard of its own cluster, and an operator adds it to a shard with those keys.
+#[test]
+fn machine_of_an_earlier_cluster_is_judged_with_the_shard_that_it_joins() {
+    let plan = WorldPlan::read(&mut &include_bytes!("earlier_machine_joins.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// Several groups of a host that is cut off want to campaign early, and its disk hangs.
 #[test]
 fn groups_that_cannot_campaign_wait_for_their_timeouts() {

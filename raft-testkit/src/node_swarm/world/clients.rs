@@ -118,7 +118,7 @@ pub(super) async fn read(
     let (member, shared, ledger) = (world.member(node, route)?, &world.shared, world.ledger());
     let (begun, time_max) = (shared.elapsed(), world.setup.response_time_max());
     let answer = async {
-        let Some(shards) = world.shards(node) else {
+        let Some(shards) = world.shards_beside(&member) else {
             return Some(
                 member.read_within(vec![key].into(), consistency, time_max).await.ok()?.output,
             );
@@ -161,7 +161,7 @@ async fn propose(
     }
     let (identity, time_max) = (member.identity(), world.setup.response_time_max());
     let proposed = async {
-        match world.shards(identity.node) {
+        match world.shards_beside(member) {
             Some(shards) => {
                 shards.propose(identity.group, KeyRange::single(&[key]), &command, time_max).await
             }
@@ -233,7 +233,7 @@ async fn execute_at(
     command: &Bytes,
 ) -> Result<Bytes, ShardError> {
     let (identity, time_max) = (member.identity(), world.setup.response_time_max());
-    match world.shards(identity.node) {
+    match world.shards_beside(member) {
         Some(shards) => {
             shards.execute(identity.group, KeyRange::single(&[key]), id, command, time_max).await
         }

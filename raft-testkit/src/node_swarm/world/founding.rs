@@ -62,7 +62,8 @@ async fn run_earlier_cluster(world: &World) {
         |node| (node, (world.machines.disk(node), world.installation(node, |it| it.clone())));
     let shelf = (first..first + world.setup.voters).map(NodeId).map(shelved).collect();
     let state = &mut *world.state();
-    (state.shelf, state.ledger) = (shelf, Arc::new(Ledger::new(&world.shared, &world.setup)));
+    let later = state.ledger.later.get_or_init(|| Ledger::new(&world.shared, &world.setup).into());
+    (state.shelf, state.ledger) = (shelf, Arc::clone(later));
     state.idle_sessions.clear();
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,6 +33,8 @@ pub(super) struct Ledger {
     pub(super) histories: Vec<History>,
     /// Notified when a group commits in a new term.
     pub(super) new_leaders: Notify,
+    /// That of the cluster that has followed this one.
+    pub(super) later: OnceLock<Arc<Self>>,
     state: Mutex<LedgerState>,
 }
 
@@ -40,6 +42,8 @@ pub(super) struct Ledger {
 pub(super) struct LedgerState {
     pub(super) statistics: WorldStatistics,
     pub(super) facts: Facts,
+    /// The groups of the later cluster that machines of this one have.
+    joined: BTreeSet<GroupId>,
     /// Whether an operator has asked for something that changes the number of voters.
     pub(super) may_resize: bool,
     /// Whether there has been a fault, or an order that keeps leaders from a host.
@@ -73,12 +77,31 @@ impl Ledger {
             setup: setup.clone(),
             histories,
             new_leaders: Notify::new(),
+            later: OnceLock::new(),
             state: Mutex::default(),
         }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, LedgerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The ledger for a member on a machine of this cluster. An operator can add that machine to a shard of the later one.
+    pub(super) fn of_group(self: &Arc<Self>, group: GroupId) -> &Arc<Self> {
+        let knows = |it: &Self| it.state().facts.commit_index(group) > LogIndex::ZERO;
+        let Some(later) = self.later.get() else { return self };
+        if knows(later) && !knows(self) || self.state().joined.contains(&group) {
+            later
+        } else {
+            self
+        }
+    }
+
+    /// A machine of this cluster applies a split, perhaps before any other.
+    pub(super) fn on_split(self: &Arc<Self>, parent: GroupId, child: GroupId) {
+        if !Arc::ptr_eq(self.of_group(parent), self) {
+            self.state().joined.insert(child);
+        }
     }
 
     pub(super) fn count(&self, kind: &'static str) {

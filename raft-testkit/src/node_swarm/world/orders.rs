@@ -81,7 +81,7 @@ pub(super) async fn replace(
     (from, to): (NodeId, NodeId),
     time: Duration,
 ) -> Result<(), BoxError> {
-    let Some(shards) = world.shards(member.identity().node) else {
+    let Some(shards) = world.shards_beside(member) else {
         add(world, member, to, time).await?;
         member.remove_member(from, time).await?;
         world.count("moves");
@@ -232,7 +232,7 @@ pub(super) async fn maintain(world: Arc<World>, node: NodeId) {
 async fn admit_successors(world: &World, leader: &NodeHandle, time: Duration) {
     let (members, group) = (leader.committed_membership(), leader.identity().group);
     for node in members.members() {
-        let theirs = world.process(node).and_then(|it| it.member(group));
+        let theirs = world.member_of(node, group);
         let Some(theirs) = theirs else {
             // A late message of a destroyed member can pin it. Its host is not told, and joins on the operator's order.
             if members.learners.contains(&node) && members.incarnation(node).is_some() {

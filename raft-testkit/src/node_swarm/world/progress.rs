@@ -218,8 +218,9 @@ fn cut(world: &World, outside: &[NodeId], has_bridge: bool) {
 async fn stop_leaders(world: &World, outside: Vec<NodeId>) {
     loop {
         for &node in &outside {
-            let members = world.process(node).map(|it| it.members()).unwrap_or_default();
-            if members.iter().any(|it| it.leadership().role == RoleKind::Leader) {
+            let members = world.machines.process(node).map(|it| it.members()).unwrap_or_default();
+            let mut leaders = members.iter().filter(|it| it.leadership().role == RoleKind::Leader);
+            if leaders.any(|it| world.is_ours_in(node, it.identity().group)) {
                 world.shared.log(format_args!("node {node} leads, and is stopped for good"));
                 world.stop(node, FOR_GOOD);
             }
@@ -332,7 +333,7 @@ async fn tell_the_removed(world: &World, healthy: &BTreeSet<NodeId>) {
         let could_tell = |&other: &NodeId| {
             (world.setup.deployment.has_hosts() || own.contains(other))
                 && world.are_linked(node, other)
-                && world.process(other).and_then(|it| it.member(group)).is_some_and(is_later)
+                && world.member_of(other, group).is_some_and(is_later)
                 && possible.iter().all(|it| it.is_voter(other))
         };
         !possible.is_empty()

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_core::{GroupId, Incarnation, Membership, NodeId, RoleKind};
+use raft_core::{GroupId, Identity, Incarnation, Membership, NodeId, RoleKind};
 use raft_server_groups::shards::Shards;
 use raft_server_node::typed::CommandId;
 use raft_server_node::{NodeHandle, NodeTask};
@@ -171,6 +171,23 @@ impl World {
         self.installation(node, |it| Arc::ptr_eq(&it.ledger, &ledger))
     }
 
+    /// The same for one member: an operator can add a machine of the earlier cluster to a shard whose keys it lacks.
+    pub(super) fn is_ours_in(&self, node: NodeId, group: GroupId) -> bool {
+        let ledger = self.ledger();
+        self.installation(node, |it| Arc::ptr_eq(it.ledger.of_group(group), &ledger))
+    }
+
+    pub(super) fn member_of(&self, node: NodeId, group: GroupId) -> Option<NodeHandle> {
+        self.machines.process(node).filter(|_| self.is_ours_in(node, group))?.member(group)
+    }
+
+    /// The shards of the host of a member.
+    pub(super) fn shards_beside(&self, member: &NodeHandle) -> Option<Shards> {
+        let Identity { node, group, .. } = member.identity();
+        let process = self.machines.process(node).filter(|_| self.is_ours_in(node, group))?;
+        if let Process::Shards(_, shards) = process { Some(shards) } else { None }
+    }
+
     pub(super) fn process(&self, node: NodeId) -> Option<Process> {
         self.machines.process(node).filter(|_| self.is_ours(node))
     }
@@ -185,11 +202,11 @@ impl World {
 
     /// The member on a machine that holds a key, as far as that machine knows.
     pub(super) fn member(&self, node: NodeId, key: u8) -> Option<NodeHandle> {
-        let process = self.process(node)?;
-        process.member(match &process {
+        let group = match self.machines.process(node)? {
             Process::Node(_) | Process::Host(_) => GroupId(u64::from(key) % self.setup.groups),
             Process::Shards(_, shards) => shards.find(&[key])?.group,
-        })
+        };
+        self.member_of(node, group)
     }
 
     /// The machine that leads the group of a key in the latest term.
@@ -230,7 +247,7 @@ impl World {
             self.is_of_disk(node, pinned)
                 && !self.ledger().state().facts.is_damaged((group, node, pinned))
         };
-        self.is_ours(node) && membership.incarnation(node).is_none_or(is_there)
+        self.is_ours_in(node, group) && membership.incarnation(node).is_none_or(is_there)
     }
 
     /// Whether these machines have a majority of a membership, with a current full copy.

@@ -220,7 +220,7 @@ fn troubles_of(world: &World, member: &NodeHandle) -> Vec<Trouble> {
     let is_low = world.setup.measures_disks && free_bytes.is_some_and(|it| it < RESERVE_BYTES);
     let has_failed = world.ledger().state().failed_snapshots.contains(&(node, group));
     let leads = member.leadership().role == RoleKind::Leader;
-    let runs = |it| world.process(it).and_then(|it| it.member(group)).is_some();
+    let runs = |it| world.member_of(it, group).is_some();
     let is_missing = |it| !(heard.contains(&it) && runs(it) && world.has_data(group, &own, it));
     // A leader learns of a lost disk only from its successor.
     let is_successor = |it| runs(it) && !world.is_absent(it);
