@@ -11,7 +11,7 @@ use super::backup::Piece;
 use super::error::ShardError;
 use super::keys::KeyRange;
 use super::questions::{Head, Sighting, Unconfirmed};
-use super::shard::Shard;
+use super::shard::{Change, Shard};
 
 pub(super) struct Choice<'a> {
     keys: &'a KeyRange,
@@ -76,7 +76,13 @@ impl<'a> Choice<'a> {
 
     /// Whether a survivor may be chosen for one of its keys. Best logs are compared with each other.
     pub(super) fn needs(&self, shard: &Shard, origin: Origin) -> bool {
-        let epoch = if origin.is_best_log { u64::MAX } else { shard.epoch };
+        // Its log may complete a merge that it has not applied.
+        let (end, epoch) = match &shard.change {
+            Some(Change::Merging { end, epoch, .. }) => (end, *epoch),
+            _ => (&shard.keys.end, shard.epoch),
+        };
+        let keys = KeyRange { start: shard.keys.start.clone(), end: end.clone() };
+        let epoch = if origin.is_best_log { u64::MAX } else { epoch };
         let precedes = |it: &Candidate| {
             it.history == origin.history
                 || (it.rank.is_current, it.rank.epoch) > (origin.is_current, epoch)
@@ -84,7 +90,7 @@ impl<'a> Choice<'a> {
         let found = self.candidates().into_iter().filter(precedes);
         let mut found = Vec::from_iter(found.map(|it| it.piece.keys));
         found.sort_by(|one, other| one.start.cmp(&other.start));
-        shard.keys.within(self.keys).is_some_and(|it| it.first_gap(found.iter()).is_some())
+        keys.within(self.keys).is_some_and(|it| it.first_gap(found.iter()).is_some())
     }
 
     /// Ascending by their keys.
@@ -200,7 +206,7 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
 mod tests {
     use raft_core::{Incarnation, LogIndex, Membership, NodeId, Term};
 
-    use super::super::shard::{Change, Merge};
+    use super::super::shard::Merge;
     use super::*;
 
     fn shard(group: u64, [start, end]: [&[u8]; 2], epoch: u64) -> Shard {
@@ -212,15 +218,16 @@ mod tests {
         }
     }
 
+    const MERGE: Merge = Merge {
+        target: GroupId(1),
+        attempt: LogIndex(1),
+        source: GroupId(2),
+        source_version: LogIndex(0),
+    };
+
     /// The first key and the group of each piece, if the survivor of shard 1 has merged it with shard 2, and this one is seen too.
     fn chosen(other: impl FnOnce(Shard) -> Shard) -> Vec<(u8, u64)> {
-        let merge = Merge {
-            target: GroupId(1),
-            attempt: LogIndex(1),
-            source: GroupId(2),
-            source_version: LogIndex(0),
-        };
-        let source = Shard { change: Some(Change::Frozen(merge)), ..shard(2, [b"m", b"z"], 1) };
+        let source = Shard { change: Some(Change::Frozen(MERGE)), ..shard(2, [b"m", b"z"], 1) };
         let all = KeyRange::default();
         let mut choice = Choice::new(&all, &[]);
         let unconfirmed = Unconfirmed { target_epoch: 1, source: source.clone() };
@@ -240,10 +247,9 @@ mod tests {
         Sighting { last, ..Sighting::of_empty(NodeId(host), shard, Incarnation(1)) }
     }
 
-    /// The first key and the host of each piece, if the survivors have applied their logs.
-    fn salvaged(survivors: &[Sighting]) -> Vec<(u8, usize)> {
-        let all = KeyRange::default();
-        let mut choice = Choice::new(&all, survivors);
+    /// Reads those that are needed, as if they had applied their logs.
+    fn read<'a>(keys: &'a KeyRange, survivors: &[Sighting]) -> Choice<'a> {
+        let mut choice = Choice::new(keys, survivors);
         for (origin, Sighting { host, shard, last, .. }) in best_first(survivors.iter().collect()) {
             if choice.needs(shard, origin) {
                 let (shard, last, state) = (shard.clone(), *last, host.get().try_into().unwrap());
@@ -251,7 +257,13 @@ mod tests {
                 choice.add(vec![(piece, Head { shard, last, merge: None })], origin);
             }
         }
-        choice.pieces().iter().map(|it| (it.keys.start[0], it.state)).collect()
+        choice
+    }
+
+    /// The first key and the host of each piece.
+    fn salvaged(survivors: &[Sighting]) -> Vec<(u8, usize)> {
+        let pieces = read(&KeyRange::default(), survivors).pieces();
+        pieces.iter().map(|it| (it.keys.start[0], it.state)).collect()
     }
 
     /// Host 3 has skipped a split by a snapshot, and has not joined its child.
@@ -266,6 +278,19 @@ mod tests {
                 [(b'a', 3), (b'm', host)]
             );
         }
+    }
+
+    /// Host 2 may have the end of the merge in its log, and later writes to the keys of the source.
+    #[test]
+    fn gap_of_the_best_log_is_sought_in_a_log_that_may_complete_a_merge() {
+        let (end, awaited) = (Some(b"z".to_vec()), BTreeSet::new());
+        let change = Some(Change::Merging { merge: MERGE, end, epoch: 2, awaited });
+        let survivors = [
+            survivor(3, shard(1, [b"a", b"m"], 3), 30),
+            survivor(2, shard(2, [b"m", b"z"], 1), 50),
+            survivor(2, Shard { change, ..shard(1, [b"a", b"m"], 0) }, 20),
+        ];
+        assert_eq!(read(&KeyRange::default(), &survivors).found.len(), 3);
     }
 
     #[test]

@@ -97,19 +97,25 @@ impl Shards {
         directory: Option<&Path>,
         time_max: Duration,
     ) -> Result<ShardBackup, ShardError> {
-        if !self.local.record(group).is_some_and(|it| it.is_replaced()) {
+        let Some(record) = self.local.record(group).filter(Record::is_replaced) else {
             return Err(ShardError::Invalid(format!(
                 "this host has no replaced member of shard {group}: use `backup` or `salvage`"
             )));
-        }
-        let (mut collector, all) =
-            (Collector::new(&self.local, directory, time_max).await?, KeyRange::default());
-        let pieces =
-            collector.fetch(self.local.node(), Question::Salvage(group)).await.map(|found| {
-                let mut choice = Choice::new(&all, &[]);
+        };
+        // The log of a target may have later writes to the keys of its source, and cannot be applied once that is destroyed.
+        let target = self.local.table().target_of(group);
+        let target = target.filter(|&it| self.local.table().is_replaced(it));
+        let keys = if target.is_some() { record.shard.keys } else { KeyRange::default() };
+        let mut collector = Collector::new(&self.local, directory, time_max).await?;
+        let pieces = async {
+            let mut choice = Choice::new(&keys, &[]);
+            for group in target.into_iter().chain([group]) {
+                let found = collector.fetch(self.local.node(), Question::Salvage(group)).await?;
                 choice.add(found, Origin::sole(group));
-                choice.pieces()
-            });
+            }
+            Ok(choice.pieces())
+        };
+        let pieces = pieces.await;
         collector.finish(pieces).await
     }
 

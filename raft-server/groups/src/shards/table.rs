@@ -200,6 +200,12 @@ impl Table {
         self.shard(merge.source).filter(|it| stays && it.frozen() == Some(merge) && is_named(it))
     }
 
+    /// The target on this host that may still apply its merge with this source.
+    pub(super) fn target_of(&self, source: GroupId) -> Option<GroupId> {
+        let target = self.shard(source)?.frozen()?.target;
+        (self.source_of(target)?.group == source).then_some(target)
+    }
+
     /// Decides to remove a member, unless a target on this host may still apply its merge. A replaced target does so only in
     /// a salvage, which does not stand against the order to destroy the member.
     pub(super) fn begin_leaving(
@@ -208,10 +214,8 @@ impl Table {
         removed_at: Option<LogIndex>,
         is_destroyed: bool,
     ) -> bool {
-        let target = self.shard(group).and_then(Shard::frozen).map(|it| it.target);
-        let target = target.filter(|&it| !(is_destroyed && self.is_replaced(it)));
-        let source = target.and_then(|it| self.source_of(it));
-        let is_needed = source.is_some_and(|source| source.group == group);
+        let target = self.target_of(group);
+        let is_needed = target.is_some_and(|it| !(is_destroyed && self.is_replaced(it)));
         let member = self.members.get_mut(&group).filter(|_| !is_needed);
         member.map(|it| (it.is_leaving, it.removed_at) = (true, removed_at)).is_some()
     }

@@ -184,19 +184,28 @@ async fn frozen_source_is_recovered_together_with_its_lost_target() {
     }
 }
 
+/// An operator saves and destroys one replaced member after another, and may begin with the source.
 #[tokio::test(start_paused = true)]
-async fn replaced_target_does_not_keep_a_source_that_is_destroyed() {
+async fn replaced_source_is_saved_with_the_log_of_its_target_and_can_be_destroyed_first() {
     let mut site = Site::with_two_shards(Program::Plain, 4).await;
     lead_at_1(&site).await;
-    site.drop_messages(|it| it.group == RIGHT && it.to == NodeId(2));
-    let shards = site.at(1);
-    tokio::spawn(async move { shards.merge(LEFT, b"m", PATIENCE).await });
-    until_activity(&site, 3, b"a", Activity::Merging(RIGHT)).await;
+    // The merge has one entry for its beginning, and one for the report of each member. Host 3 never commits the last.
+    let before_last = site.member(1, LEFT).await.status().await.raft.last_log.index.get() + 3;
+    site.drop_messages(move |it| {
+        let tells_commit =
+            matches!(it.body(), Body::AppendEntries(it) if it.commit.get() > before_last);
+        it.group == LEFT && it.to == NodeId(3) && tells_commit
+    });
+    site.at(1).merge(LEFT, b"m", PATIENCE).await.unwrap();
     until_activity(&site, 3, b"z", Activity::Frozen(LEFT)).await;
     lose(&mut site, &[1, 2]).await;
     let backup = site.at(4).salvage(&from(b"", &[1, 2]), None, PATIENCE).await.unwrap();
     restore(&site, &[4], &from(b"", &[1, 2]), &backup).await;
     until_replaced(&site, 3, LEFT).await;
+    until_replaced(&site, 3, RIGHT).await;
+    let saved = site.at(3).salvage_replaced(RIGHT, None, PATIENCE).await.unwrap();
+    let pieces = saved.pieces().iter().map(|it| (it.shard.group, it.keys.start.as_slice()));
+    assert!(pieces.eq([(LEFT, b"m".as_slice())]), "{saved:?}");
     site.host(3).destroy(RIGHT).await.unwrap();
     Site::let_time_pass().await;
     site.at(3).create(GroupId(7), KeyRange::new(b"m", b"n"), voters([3])).await.unwrap();
