@@ -96,6 +96,13 @@ fn machine_of_an_earlier_cluster_is_judged_with_the_shard_that_it_joins() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The leader of a managed shard has restarted with an old commit index, and its only follower needs a snapshot.
+#[test]
+fn leader_replays_what_its_engine_has_applied_without_a_quorum() {
+    let plan = WorldPlan::read(&mut &include_bytes!("replaying_leader.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// Several groups of a host that is cut off want to campaign early, and its disk hangs.
 #[test]
 fn groups_that_cannot_campaign_wait_for_their_timeouts() {

@@ -192,7 +192,9 @@ impl Starter {
     ) -> Result<raft_core::Node, StartError> {
         let Opened { mut recovered, position, is_new_group } = opened;
         let committed = self.snapshots.as_ref().and_then(|it| it.gate()?.committed());
-        if let Some(entry) = committed.filter(|&it| recovered.terms.contains(it)) {
+        let committed = committed.filter(|&it| recovered.terms.contains(it));
+        // Until it has replayed, a machine cannot be captured, and a leader may need a snapshot to commit anything.
+        for entry in committed.into_iter().chain(position.replays_to) {
             recovered.hard_state.commit = recovered.hard_state.commit.max(entry.index);
         }
         // A host of many groups derives their incarnations from its own.
@@ -331,6 +333,7 @@ impl Starter {
                         mark_witness_store(&*store).map_err(StorageFailure::of)?;
                         return Ok(Position {
                             applied: terms.base(),
+                            replays_to: None,
                             durable: LogIndex::ZERO,
                             snapshot: None,
                         });

@@ -18,6 +18,8 @@ const TARGET: &str = "raft_server::node::snapshots::recovery";
 pub(crate) struct Position {
     /// The last entry that it has applied.
     pub(crate) applied: LogId,
+    /// A later entry of the log that parts of it have applied, and which is therefore committed.
+    pub(crate) replays_to: Option<LogId>,
     /// The last entry whose effect is durable in the state machine or in a snapshot.
     pub(crate) durable: LogIndex,
     /// The latest snapshot that it covers.
@@ -68,7 +70,9 @@ pub(crate) fn recover(
         }
         None => LogIndex::ZERO,
     };
-    Ok(Position { applied, durable, snapshot: covered })
+    let ahead = Some(state_machine.replays_to()).filter(|&it| it > applied.index);
+    let replays_to = ahead.and_then(|it| Some(LogId::new(terms.term_at(it)?, it)));
+    Ok(Position { applied, replays_to, durable, snapshot: covered })
 }
 
 impl Snapshots {
