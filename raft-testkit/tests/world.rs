@@ -103,6 +103,13 @@ fn leader_replays_what_its_engine_has_applied_without_a_quorum() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The founder has learned neither the identity of its shard nor of the split, and the child needs its host for a quorum.
+#[test]
+fn child_gets_its_voter_once_a_removed_founder_is_destroyed() {
+    let plan = WorldPlan::read(&mut &include_bytes!("removed_founder.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// Several groups of a host that is cut off want to campaign early, and its disk hangs.
 #[test]
 fn groups_that_cannot_campaign_wait_for_their_timeouts() {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::clients::{append, read};
 use super::engines::KEYS;
-use super::progress::{expect, heal, write_all};
+use super::progress::{destroy_removed_founders, expect, heal, write_all};
 use super::state::World;
 
 /// Waits until all operations have ended, and each member has all writes.
@@ -91,21 +91,6 @@ async fn abort_moves_to_the_lost(
             drop(shards.abort(shard.group, world.setup.response_time_max()).await);
         }
     }
-}
-
-/// No proof can name the shard of a founder that has not learned its identity, so the operator destroys it.
-async fn destroy_removed_founders(world: &World, node: NodeId) -> Option<()> {
-    for member in world.process(node)?.members() {
-        let group = member.identity().group;
-        let is_removed = world.memberships(group).iter().all(|it| !it.contains(node));
-        let is_founder =
-            member.history_now().id.is_none() && member.committed_membership().contains(node);
-        if is_founder && is_removed {
-            world.ledger().state().facts.on_damaged(group, node);
-            drop(world.machines.host(node)?.destroy(group).await);
-        }
-    }
-    Some(())
 }
 
 /// A host has no log, snapshot or data of a shard that it does not list.

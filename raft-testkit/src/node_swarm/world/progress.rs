@@ -230,11 +230,14 @@ async fn stop_leaders(world: &World, outside: Vec<NodeId>) {
 }
 
 /// A host creates its member of a child only once the parent's leader has sent it the split. If a child without a leader
-/// waits for that, the operator stops this leader.
+/// waits for that, the operator stops this leader. A founder that was removed before the split keeps the child's keys too.
 async fn free_children(world: Arc<World>, outside: Vec<NodeId>) {
     loop {
         sleep(WRITES_TIME_MAX / 2).await;
         let healthy = Vec::from_iter(world.intact().into_iter().filter(|it| !outside.contains(it)));
+        for &node in &healthy {
+            destroy_removed_founders(&world, node).await;
+        }
         for (&node, key) in healthy.iter().flat_map(|it| (0..KEYS).map(move |key| (it, key))) {
             let Some(parent) = world.member(node, key).map(|it| it.identity().group) else {
                 continue;
@@ -255,6 +258,21 @@ async fn free_children(world: Arc<World>, outside: Vec<NodeId>) {
             }
         }
     }
+}
+
+/// No proof can name the shard of a founder that has not learned its identity, so the operator destroys it.
+pub(super) async fn destroy_removed_founders(world: &World, node: NodeId) -> Option<()> {
+    for member in world.process(node)?.members() {
+        let group = member.identity().group;
+        let is_removed = world.memberships(group).iter().all(|it| !it.contains(node));
+        let is_founder =
+            member.history_now().id.is_none() && member.committed_membership().contains(node);
+        if is_founder && is_removed {
+            world.ledger().state().facts.on_damaged(group, node);
+            drop(world.machines.host(node)?.destroy(group).await);
+        }
+    }
+    Some(())
 }
 
 /// Returns when a write to each group has been acknowledged, wherever its leader is.
