@@ -517,6 +517,18 @@ async fn engine_of_another_version_does_not_start_and_a_survivor_is_salvaged() {
     assert!(three.refusal(3, disks[&3].machine()).await.contains("begins with version 1"));
 }
 
+/// The sessions are within the log. Whatever a leader sent for the missing entries would count as applied.
+#[tokio::test(start_paused = true)]
+async fn engine_that_is_ahead_of_its_log_does_not_start() {
+    let disks = Disk::three();
+    let mut three = Three::of(|id| disks[&id].machine()).await;
+    three.add(3, three.open().await).await.unwrap();
+    three.site.stop(&[3]).await;
+    disks[&3].0.write((LogIndex(99), 1, 1)).unwrap();
+    let refusal = three.refusal(3, disks[&3].machine()).await;
+    assert!(refusal.contains("entry 99, but the log"), "{refusal}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn leader_that_has_lost_its_file_ends_the_sessions_of_all_members() {
     let disks = Disk::three();

@@ -90,7 +90,8 @@ impl Shards {
     /// does. To read it, restore it in another cluster.
     ///
     /// # Errors
-    /// When this host has no replaced member of that shard, and when the directory or the engine fails.
+    /// When this host has no replaced member of that shard, and when the directory or the engine fails. For a frozen source also
+    /// when the replaced member of its target cannot be read: destroy that first to save the source alone.
     pub async fn salvage_replaced(
         &self,
         group: GroupId,

@@ -38,7 +38,10 @@ pub(crate) fn recover(
     state_machine: &mut dyn StateMachine,
 ) -> Result<Position, StartError> {
     let (base, last) = (terms.base(), terms.last());
-    let diverged = || StartError::Diverged { applied, first: base.index.next(), last: last.index };
+    let diverged =
+        |applied| StartError::Diverged { applied, first: base.index.next(), last: last.index };
+    let in_log =
+        |it| terms.term_at(it).map(|term| LogId::new(term, it)).ok_or_else(|| diverged(it));
     if let Some(snapshots) = snapshots {
         snapshots.on_opened(state_machine.state_check());
         if let Some(format) = state_machine.files_format() {
@@ -50,15 +53,16 @@ pub(crate) fn recover(
     let held = snapshots.map(Snapshots::list).unwrap_or_default();
     let latest = held.iter().rev().map(|held| held.last).find(|&last| terms.contains(last));
     let applied = if applied < base.index {
-        let (snapshots, latest) = snapshots.zip(latest).ok_or_else(diverged)?;
+        let (snapshots, latest) = snapshots.zip(latest).ok_or_else(|| diverged(applied))?;
         snapshots
             .restore(latest, state_machine)
             .map_err(|error| StartError::Restore { last: latest, error })?;
         latest
     } else {
-        let term = terms.term_at(applied).ok_or_else(diverged)?;
-        LogId::new(term, applied)
+        in_log(applied)?
     };
+    let ahead = Some(state_machine.replays_to()).filter(|&it| it > applied.index);
+    let replays_to = ahead.map(in_log).transpose()?;
     let covered = latest.filter(|latest| latest.index <= applied.index);
     let durable = match snapshots {
         Some(snapshots) => {
@@ -70,8 +74,6 @@ pub(crate) fn recover(
         }
         None => LogIndex::ZERO,
     };
-    let ahead = Some(state_machine.replays_to()).filter(|&it| it > applied.index);
-    let replays_to = ahead.and_then(|it| Some(LogId::new(terms.term_at(it)?, it)));
     Ok(Position { applied, replays_to, durable, snapshot: covered })
 }
 
