@@ -96,6 +96,13 @@ fn machine_of_an_earlier_cluster_is_judged_with_the_shard_that_it_joins() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The founder has only the first entry of the earlier cluster, and the later one tells it of the removal of its node.
+#[test]
+fn founder_without_an_identity_is_judged_with_the_cluster_that_it_follows() {
+    let plan = WorldPlan::read(&mut &include_bytes!("earlier_founder.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// The leader of a managed shard has restarted with an old commit index, and its only follower needs a snapshot.
 #[test]
 fn leader_replays_what_its_engine_has_applied_without_a_quorum() {

@@ -94,7 +94,7 @@ impl ShardMachine for CheckedMachine {
     fn execute(&mut self, id: LogId, command: &Bytes, shard: &Shard) -> Result<Bytes, ApplyError> {
         let output = self.0.execute(id, command, shard)?;
         let EngineUser { node, ledger, .. } = &*self.1;
-        let ledger = ledger.of_group(shard.group);
+        let ledger = ledger.of_member(*node, shard.group);
         let key = ledger.on_executed((*node, shard.group), shard.epoch, &output);
         ledger.on_token(&output, shard.fencing_token(id));
         if !shard.keys.contains(&[key]) {
@@ -133,9 +133,9 @@ impl ShardMachine for CheckedMachine {
         }
         process.ledger.count(kind);
         if let Transition::Split { child, .. } = &transition {
-            process.ledger.on_split(*group, child.0);
+            process.ledger.on_split(process.node, *group, child.0);
         } else {
-            process.ledger.of_group(*group).state().facts.merged.extend(other);
+            process.ledger.of_member(process.node, *group).state().facts.merged.extend(other);
         }
         process.ledger.shared.log(format_args!(
             "host {}, shard {group} at {}: {kind}, {other:?}",

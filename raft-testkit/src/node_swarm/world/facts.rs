@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raft_core::{GroupId, Identity, Incarnation, LogId, LogIndex, Membership, Node, NodeId};
+use raft_server_node::HistoryId;
+use raft_server_node::hosted::history_of;
 
 /// A member on one disk.
 pub(super) type MemberId = (GroupId, NodeId, Incarnation);
@@ -23,6 +25,8 @@ pub(super) struct Facts {
 struct Member {
     /// The one in force, and the index of its entry.
     membership: (LogIndex, Arc<Membership>),
+    /// The last one that it knows to be committed.
+    committed: Arc<Membership>,
     /// Its log has the entries after `base`, and is durable up to `stored`.
     base: LogId,
     stored: LogId,
@@ -41,9 +45,10 @@ impl Facts {
         let (applied, is_restoring) = (core.applied_index(), core.restoring_to().is_some());
         let applies = applied < index.min(core.commit_index()) && !is_restoring;
         let waits = [(index < core.last_log().index).then_some(index), applies.then_some(applied)];
-        self.members.insert((group, node, incarnation), Member { membership, base, stored, waits });
-
         let (commit, committed) = (core.commit_index(), core.committed_membership());
+        let member = Member { membership, committed: Arc::clone(committed), base, stored, waits };
+        self.members.insert((group, node, incarnation), member);
+
         let known = self.committed.get(&group);
         if committed.voters.is_empty() || known.is_some_and(|known| known.0 >= commit) {
             return None;
@@ -70,6 +75,15 @@ impl Facts {
 
     pub(super) fn has_run(&self, member: MemberId) -> bool {
         self.members.contains_key(&member)
+    }
+
+    pub(super) fn history(&self, group: GroupId) -> Option<HistoryId> {
+        history_of(&self.committed.get(&group)?.1)
+    }
+
+    /// Whether it knows that the identity of its group is committed.
+    pub(super) fn is_bound(&self, member: MemberId) -> bool {
+        self.members.get(&member).is_some_and(|it| history_of(&it.committed).is_some())
     }
 
     pub(super) fn has_had(&self, group: GroupId, node: NodeId) -> bool {

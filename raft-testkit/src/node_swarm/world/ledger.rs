@@ -11,6 +11,7 @@ use raft_core::{
 };
 use raft_server_groups::shards::FencingToken;
 use raft_server_node::NodeThread;
+use raft_server_node::hosted::history_of;
 use raft_server_node::typed::decode;
 use tokio::sync::Notify;
 
@@ -42,8 +43,8 @@ pub(super) struct Ledger {
 pub(super) struct LedgerState {
     pub(super) statistics: WorldStatistics,
     pub(super) facts: Facts,
-    /// The groups of the later cluster that machines of this one have.
-    joined: BTreeSet<GroupId>,
+    /// The members of the later cluster's groups on machines of this one.
+    joined: BTreeSet<(NodeId, GroupId)>,
     /// Whether an operator has asked for something that changes the number of voters.
     pub(super) may_resize: bool,
     /// Whether there has been a fault, or an order that keeps leaders from a host.
@@ -64,6 +65,7 @@ pub(super) struct LedgerState {
 
 /// The harness of one member.
 pub(super) struct Member {
+    /// That of its machine.
     pub(super) ledger: Arc<Ledger>,
     pub(super) node: NodeId,
     pub(super) group: GroupId,
@@ -87,10 +89,10 @@ impl Ledger {
     }
 
     /// The ledger for a member on a machine of this cluster. An operator can add that machine to a shard of the later one.
-    pub(super) fn of_group(self: &Arc<Self>, group: GroupId) -> &Arc<Self> {
+    pub(super) fn of_member(self: &Arc<Self>, node: NodeId, group: GroupId) -> &Arc<Self> {
         let knows = |it: &Self| it.state().facts.commit_index(group) > LogIndex::ZERO;
         let Some(later) = self.later.get() else { return self };
-        if knows(later) && !knows(self) || self.state().joined.contains(&group) {
+        if knows(later) && !knows(self) || self.state().joined.contains(&(node, group)) {
             later
         } else {
             self
@@ -98,9 +100,21 @@ impl Ledger {
     }
 
     /// A machine of this cluster applies a split, perhaps before any other.
-    pub(super) fn on_split(self: &Arc<Self>, parent: GroupId, child: GroupId) {
-        if !Arc::ptr_eq(self.of_group(parent), self) {
-            self.state().joined.insert(child);
+    pub(super) fn on_split(self: &Arc<Self>, node: NodeId, parent: GroupId, child: GroupId) {
+        if !Arc::ptr_eq(self.of_member(node, parent), self) {
+            self.state().joined.insert((node, child));
+        }
+    }
+
+    /// A founder that has not learned the identity of its group may follow a leader of the later cluster.
+    fn note_joining(&self, core: &Node) {
+        let Some(later) = self.later.get() else { return };
+        let own = core.config().identity();
+        let history = later.state().facts.history(own.group);
+        let state = &mut *self.state();
+        let is_bound = state.facts.is_bound((own.group, own.node, own.incarnation));
+        if !is_bound && history.is_some() && history == history_of(core.membership()) {
+            state.joined.insert((own.node, own.group));
         }
     }
 
@@ -209,35 +223,42 @@ impl Ledger {
     }
 }
 
+impl Member {
+    fn ledger(&self) -> &Ledger {
+        self.ledger.of_member(self.node, self.group)
+    }
+}
+
 impl Harness for Member {
     fn core_started(&self, core: &Node) {
-        self.ledger.state().failed_snapshots.remove(&(self.node, self.group));
-        self.ledger.on_step(core);
+        self.ledger().state().failed_snapshots.remove(&(self.node, self.group));
+        self.ledger().on_step(core);
     }
 
     fn core_stepped(&self, _: Duration, input: &Input, _: &[Effect], core: &Node) {
         let member = (self.node, self.group);
+        self.ledger.note_joining(core);
         if let Input::SnapshotTaken(SnapshotTaken::Failed) = input {
-            self.ledger.state().failed_snapshots.insert(member);
+            self.ledger().state().failed_snapshots.insert(member);
         } else if let Input::SnapshotTaken(_) | Input::Compact = input {
-            self.ledger.state().failed_snapshots.remove(&member);
+            self.ledger().state().failed_snapshots.remove(&member);
         } else if let Input::TransferLeadership { .. } = input {
-            self.ledger.state().transferring.insert(member);
+            self.ledger().state().transferring.insert(member);
         } else if let Input::ChangeMembership(it) = input
             && let MembershipChange::Set { .. } = it.change
         {
-            self.ledger.check_handover(core);
+            self.ledger().check_handover(core);
         }
-        self.ledger.on_step(core);
+        self.ledger().on_step(core);
     }
 
     fn work_time_min(&self, thread: NodeThread) -> Duration {
-        let mut state = self.ledger.state();
+        let mut state = self.ledger().state();
         let unpaid = state.unpaid.get_mut(&(self.node, self.group));
         COMMAND_TIME * unpaid.filter(|_| thread == NodeThread::Apply).map_or(0, take)
     }
 
     fn on_output(&self, _: LogIndex, output: &Bytes) {
-        self.ledger.on_executed((self.node, self.group), 0, output);
+        self.ledger().on_executed((self.node, self.group), 0, output);
     }
 }

@@ -238,7 +238,7 @@ impl Program {
         for (group, error) in recovery.failed {
             if self.is_damage(&error) {
                 ledger.count("damaged members that were destroyed");
-                ledger.of_group(group).state().facts.on_damaged(group, self.node);
+                ledger.of_member(self.node, group).state().facts.on_damaged(group, self.node);
                 self.world.installation(self.node, |it| it.rejoins.insert(group));
                 host.destroy(group).await.unwrap_or_else(|error| self.on_error(&error));
             } else if checks_errors {
@@ -271,8 +271,8 @@ impl Program {
     }
 
     fn harness(&self, group: GroupId) -> Host {
-        let own = self.world.installation(self.node, |it| Arc::clone(&it.ledger));
-        let (node, ledger) = (self.node, Arc::clone(own.of_group(group)));
+        let node = self.node;
+        let ledger = self.world.installation(node, |it| Arc::clone(&it.ledger));
         self.world.machines.get(node).with(Member { ledger, node, group })
     }
 

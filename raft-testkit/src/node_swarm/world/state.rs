@@ -174,7 +174,7 @@ impl World {
     /// The same for one member: an operator can add a machine of the earlier cluster to a shard whose keys it lacks.
     pub(super) fn is_ours_in(&self, node: NodeId, group: GroupId) -> bool {
         let ledger = self.ledger();
-        self.installation(node, |it| Arc::ptr_eq(it.ledger.of_group(group), &ledger))
+        self.installation(node, |it| Arc::ptr_eq(it.ledger.of_member(node, group), &ledger))
     }
 
     pub(super) fn member_of(&self, node: NodeId, group: GroupId) -> Option<NodeHandle> {
