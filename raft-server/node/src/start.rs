@@ -328,25 +328,33 @@ impl Starter {
                 }
                 // Without the log the start has failed or was cancelled.
                 let Ok(terms) = terms.await else { return };
-                let position = applied.map_err(StartError::from).and_then(|applied| {
-                    if let Some(store) = witness_store {
-                        mark_witness_store(&*store).map_err(StorageFailure::of)?;
-                        return Ok(Position {
-                            applied: terms.base(),
-                            replays_to: None,
-                            durable: LogIndex::ZERO,
-                            snapshot: None,
-                        });
-                    }
-                    let held = snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
-                    let is_held = held.iter().any(|held| held.last == LogId::FIRST_STATE);
-                    let is_restored = is_doubtful && is_held && terms.base() == LogId::FIRST_STATE;
-                    let applied = if is_restored { LogIndex::ZERO } else { applied };
-                    recovery::recover(applied, &terms, snapshots.as_deref(), &mut *state_machine)
-                });
-                let found = position.as_ref().ok().copied();
-                let _ = opened.send(position);
-                if let Some(position) = found {
+                // The task lasts as long as the node, and keeps nothing of this block.
+                let applier = {
+                    let position = applied.map_err(StartError::from).and_then(|applied| {
+                        if let Some(store) = witness_store {
+                            mark_witness_store(&*store).map_err(StorageFailure::of)?;
+                            return Ok(Position {
+                                applied: terms.base(),
+                                replays_to: None,
+                                durable: LogIndex::ZERO,
+                                snapshot: None,
+                            });
+                        }
+                        let held = snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
+                        let is_held = held.iter().any(|held| held.last == LogId::FIRST_STATE);
+                        let is_restored =
+                            is_doubtful && is_held && terms.base() == LogId::FIRST_STATE;
+                        let applied = if is_restored { LogIndex::ZERO } else { applied };
+                        recovery::recover(
+                            applied,
+                            &terms,
+                            snapshots.as_deref(),
+                            &mut *state_machine,
+                        )
+                    });
+                    let found = position.as_ref().ok().copied();
+                    let _ = opened.send(position);
+                    let Some(position) = found else { return };
                     let mut applier = Box::new(Applier::new(
                         state_machine,
                         &position,
@@ -360,8 +368,9 @@ impl Starter {
                     if let Err(failure) = applier.digest(position.applied.index) {
                         return mailbox.fail(failure.into());
                     }
-                    queue.run(applier, mailbox).await;
-                }
+                    applier
+                };
+                queue.run(applier, mailbox).await;
             })?;
         Ok((worker, terms_sender, receiver))
     }
