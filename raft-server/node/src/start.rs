@@ -316,7 +316,8 @@ impl Starter {
                 // A leader may have replaced the first state, so the state machine gets that in the store.
                 let is_first = |applied| applied == LogId::FIRST_STATE.index;
                 let mut applied = state_machine.applied();
-                let mut is_doubtful = applied.as_ref().is_ok_and(|&applied| is_first(applied));
+                let mut is_doubtful = applied.as_ref().is_ok_and(|&applied| is_first(applied))
+                    && state_machine.replays_to() <= LogId::FIRST_STATE.index;
                 if let Ok(FirstStateRequest { state, installed }) = first_state.await {
                     is_doubtful = false;
                     let before = std::mem::replace(&mut applied, Ok(LogId::FIRST_STATE.index));

@@ -11,7 +11,9 @@ use raft_server_node::typed::{
     Capture, CommandId, DiskMachine, InMemory, IncomingState, Managed, OnDisk, RequestTypes,
     TypedError, TypedHandle, TypedMachine, Upgrade, Versioned, decode, encode,
 };
-use raft_server_node::{BoxError, CommandError, NodeBuilder, NodeHandle, SnapshotOptions};
+use raft_server_node::{
+    BoxError, CommandError, NewCluster, NodeBuilder, NodeHandle, SnapshotOptions,
+};
 use raft_storage::MemSnapshotStore;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -527,6 +529,20 @@ async fn engine_that_is_ahead_of_its_log_does_not_start() {
     disks[&3].0.write((LogIndex(99), 1, 1)).unwrap();
     let refusal = three.refusal(3, disks[&3].machine()).await;
     assert!(refusal.contains("entry 99, but the log"), "{refusal}");
+}
+
+/// The sessions are still at the first state, and the engine is not.
+#[tokio::test(start_paused = true)]
+async fn first_state_does_not_replace_an_engine_that_has_applied_more() {
+    let (disks, mut three) = (Disk::three(), Three::default());
+    for id in 1..=3 {
+        let cluster = NewCluster::from_state(voters(&[1, 2, 3]), |machine| machine.capture());
+        three.restart_with(id, |it| it.create_cluster(cluster).managed(disks[&id].machine())).await;
+    }
+    three.add(3, three.open().await).await.unwrap();
+    three.restart(3, disks[&3].machine()).await;
+    assert_eq!(three.node(3).status().await.counters.snapshots_restored, 0);
+    assert_eq!(three.sum().await, 1);
 }
 
 #[tokio::test(start_paused = true)]
