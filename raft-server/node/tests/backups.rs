@@ -12,7 +12,7 @@ use raft_core::{
     Persist, Term, recording,
 };
 use raft_server_node::recovery::{
-    Force, Part, RecoveryMark, RecoveryRequest, StoppedLog, TERM_FLOOR_MAX, first_change,
+    Force, LogTail, Part, RecoveryMark, RecoveryRequest, StoppedLog, TERM_FLOOR_MAX, first_change,
 };
 use raft_server_node::{
     BackupError, CapturedState, Moment, NewCluster, NodeBuilder, NodeHandle, Origin,
@@ -342,6 +342,8 @@ fn survivors_of_a_recovery_in_place_share_an_origin_and_keep_the_record() {
         (plan.part, log.mark_after(&plan, &request))
     };
     let (none, floor) = (RecoveryMark::default(), Term(1 << 40));
+    let terms = stores[0].restarted().recover().unwrap().terms;
+    assert_eq!(read(1, none).report().tail, LogTail::of(&terms, LogIndex(2)));
     let (part, mark) = recover(read(2, none), &read(1, none), &[1, 2], floor);
     assert_eq!(part, Part::Leads { index: 5, term: floor.get() });
     assert_eq!(Origin::read(&read(2, mark).membership()), Some(Origin::EMPTY));

@@ -120,6 +120,17 @@ fn recovery_is_refused_if_it_would_lose_what_is_left() {
     refused.expect(78, &["\"applied\":false", "\"plan\":null"]);
     let printed = cluster.recover(1, &[]).printed();
     assert!(printed.contains("epoch        0"), "nothing was written: {printed}");
+
+    // As if node 1 had committed further entries of a term before those of node 2.
+    let mut behind = cluster.recover(1, &["--output=json"]).json();
+    assert_eq!(behind["tail"][0].as_array().map(Vec::len), Some(2), "{behind}");
+    behind["tail"] = serde_json::json!([[0, 99]]);
+    let report = cluster.path("behind.json");
+    std::fs::write(&report, behind.to_string()).unwrap();
+    let members = format!("--members={},{}", cluster.member(1), cluster.member(2));
+    let refused =
+        cluster.recover(2, &[&format!("--report={}", report.display()), &members, "--force"]);
+    refused.expect(78, &["lacks entry 99, which node 1 has committed"]);
 }
 
 /// Both logs have the same terms at the same indexes, and other entries.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, LogId, Membership};
+use raft_server_node::recovery::LogTail;
 use raft_server_node::{BackupError, Consistency, NodeHandle, ReadError};
 use tokio::time::sleep;
 
@@ -154,6 +155,8 @@ async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<S
     let is_busy = local.table().shard(group).is_some_and(|it| it.change.is_some());
     let is_patient = |has_advanced| is_busy && has_advanced;
     let is_confirmed = is_current(local, (id, group), CONFIRMATION_TIMEOUTS, is_patient).await;
+    let applied =
+        local.parts.registry.handle(group).map(|it| it.applied_index()).unwrap_or_default();
     let log = local.parts.log.recovered(group).await;
     let record = local.record(group).filter(|it| it.stage != Stage::Merged)?;
     (local.parts.registry.identity_of(group).incarnation <= record.incarnation).then_some(())?;
@@ -161,6 +164,7 @@ async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<S
     let has_data = can_vote && record.held().is_some();
     let mut log = log.ok().flatten();
     let last = log.as_ref().map_or(LogId::ORIGIN, |it| it.terms.last());
+    let tail = log.as_ref().map(|it| LogTail::of(&it.terms, it.hard_state.commit.max(applied)));
     let (host, Record { shard, incarnation, membership, .. }) = (local.node(), record);
     let later = log.as_mut().and_then(|it| it.memberships.pop()).map(|it| it.1);
     let memberships =
@@ -176,6 +180,7 @@ async fn sight_member(local: &Local, id: QuestionId, group: GroupId) -> Option<S
         heir: local.table().heir(group),
         is_confirmed,
         last,
+        tail: tail.unwrap_or_default(),
     })
 }
 

@@ -26,8 +26,8 @@ pub(super) struct Origin {
     history: History,
     /// Whether no other shard has replaced its shard. Otherwise it only fills gaps.
     is_current: bool,
-    /// Of one history, the log with the highest last entry has every acknowledged write that any log has. But it may have skipped
-    /// a split, and then lacks the keys of the child. The other logs only fill such gaps.
+    /// Of one history, the most up-to-date log that has every entry which another survivor knows to be committed. It may have
+    /// skipped a split, and then lacks the keys of the child. The other logs only fill such gaps.
     is_best_log: bool,
 }
 
@@ -158,7 +158,13 @@ pub(super) fn best_first(mut survivors: Vec<&Sighting>) -> Vec<(Origin, &Sightin
     };
     let merged = survivors.iter().filter(|it| is_merged_into_replaced(it));
     replaced.extend(Vec::from_iter(merged.map(|it| history(it))));
-    survivors.sort_by_key(|it| Reverse(it.last));
+    let all = survivors.clone();
+    let is_contradicted = |it: &Sighting| {
+        all.iter().any(|other| {
+            history(other) == history(it) && it.tail.contradicts(&other.tail).is_some()
+        })
+    };
+    survivors.sort_by_cached_key(|it| (is_contradicted(it), Reverse(it.last)));
     let mut seen = BTreeSet::new();
     let mut origin = |it| Origin {
         history: history(it),
@@ -204,7 +210,8 @@ pub(super) fn check_related(survivors: &[&Sighting]) -> Result<(), ShardError> {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{Incarnation, LogIndex, Membership, NodeId, Term};
+    use raft_core::{Incarnation, LogIndex, Membership, NodeId, Term, TermRuns};
+    use raft_server_node::recovery::LogTail;
 
     use super::super::shard::Merge;
     use super::*;
@@ -318,6 +325,20 @@ mod tests {
         };
         let (applied, longest) = (replaced(1, 1, 100), replaced(2, 0, 105));
         assert_eq!(best_first(vec![&applied, &longest])[0].1.host, NodeId(2));
+    }
+
+    /// Host 2 led term 3, and the leader of term 4 has committed the entry of term 2.
+    #[test]
+    fn log_that_lacks_a_committed_entry_is_not_the_best() {
+        let of = |host, term, committed| {
+            let last = LogId::new(Term(term), LogIndex(10));
+            let mut terms = TermRuns::starting_after(LogId::new(Term(1), LogIndex(9)));
+            terms.push(last).unwrap();
+            let tail = LogTail::of(&terms, LogIndex(committed));
+            Sighting { last, tail, ..survivor(host, shard(1, [b"a", b"z"], 0), 0) }
+        };
+        assert_eq!(salvaged(&[of(1, 2, 10), of(2, 3, 9)]), [(b'a', 1)]);
+        assert_eq!(salvaged(&[of(1, 2, 9), of(2, 3, 9)]), [(b'a', 2)]);
     }
 
     #[test]

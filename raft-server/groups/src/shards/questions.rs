@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::{GroupId, Incarnation, LogId, Membership, NodeId};
+use raft_server_node::recovery::LogTail;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -89,6 +90,7 @@ pub(super) struct Sighting {
     pub(super) is_confirmed: bool,
     /// The end of its log.
     pub(super) last: LogId,
+    pub(super) tail: LogTail,
 }
 
 /// Describes one piece of an offer.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::{GroupId, Incarnation, LogId, Membership, NodeId};
+use raft_server_node::recovery::LogTail;
 
 use super::error::ShardError;
 use super::keys::KeyRange;
@@ -122,6 +123,7 @@ impl Sighting {
             heir: None,
             is_confirmed,
             last,
+            tail: LogTail::default(),
         }
     }
 

@@ -16,9 +16,11 @@
 mod plan;
 mod report;
 mod stopped_log;
+mod tail;
 
 pub use crate::bootstrap::first_change;
 pub use crate::term_floor::{ClockBehind, TERM_FLOOR_MAX, clock_floor};
 pub use plan::{Force, Objection, Part, Plan};
 pub use report::{PendingRecovery, Report};
 pub use stopped_log::{RecoveryMark, RecoveryRequest, StoppedLog};
+pub use tail::LogTail;

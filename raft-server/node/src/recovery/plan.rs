@@ -146,12 +146,27 @@ pub enum Objection {
         /// The index of its last entry.
         index: u64,
     },
+    /// The most up-to-date log of the survivors lacks an entry that another node knows to be committed. It can be overridden
+    /// unless that node is to survive: it would never follow.
+    #[error(
+        "the log of node {node} ends in entries that were never committed, and lacks entry {index}, which node {by} has \
+         committed: writes would be lost; recover without node {node}, then add it with a new directory"
+    )]
+    Contradicted {
+        /// The node with that log.
+        node: u64,
+        /// The other node.
+        by: u64,
+        /// The index of the committed entry.
+        index: u64,
+    },
 }
 
 impl Objection {
     /// Whether it can be overridden: the plan is valid, but loses more than another one would.
-    const fn can_be_overridden(&self) -> bool {
+    fn can_be_overridden(&self, survivors: &BTreeSet<u64>) -> bool {
         match self {
+            Self::Contradicted { by, .. } => !survivors.contains(by),
             Self::QuorumExists { .. } | Self::Behind { .. } | Self::WitnessAhead { .. } => true,
             Self::Witness(_)
             | Self::NoMembership
@@ -198,12 +213,22 @@ impl Plan {
         if let Some(&unknown) = members.difference(&inspected).next() {
             return Err(Objection::NotInspected(unknown));
         }
-        let objections = [quorum_exists(own, others), behind(own, others, &members)];
-        let refused = |objection: &Objection| force == Force::No || !objection.can_be_overridden();
-        if let Some(objection) = objections.into_iter().flatten().find(refused) {
+        let all = || others.iter().chain([own]);
+        let leader = all()
+            .filter(|report| members.contains(&report.node))
+            .max_by_key(|report| (report.last(), report.node))
+            .unwrap_or(own);
+        let contradictions = all().map(|other| {
+            let index = leader.contradicts(other)?;
+            Some(Objection::Contradicted { node: leader.node, by: other.node, index })
+        });
+        let objections = [quorum_exists(own, others), behind(own, others, leader)];
+        let refused = |it: &Objection| force == Force::No || !it.can_be_overridden(&members);
+        if let Some(objection) =
+            objections.into_iter().chain(contradictions).flatten().find(refused)
+        {
             return Err(objection);
         }
-        let all = || others.iter().chain([own]);
         // A repeated recovery gives the epoch of the first attempt, whichever survivors had it.
         let epoch = if others_have_started(own, others, &members) {
             own.epoch_in_operation().saturating_add(1)
@@ -211,16 +236,12 @@ impl Plan {
             all().map(Report::epoch_in_operation).max().unwrap_or(0).saturating_add(1)
         };
         let term = all().map(|report| report.term).max().unwrap_or(0).saturating_add(TERMS_SKIPPED);
-        let leader = all()
-            .filter(|report| members.contains(&report.node))
-            .max_by_key(|report| (report.last(), report.node))
-            .map_or(own.node, |report| report.node);
-        let part = if leader == own.node {
+        let part = if leader.node == own.node {
             Part::Leads { index: own.last_index + 1, term }
         } else if own.has_appended() && voters(own) != members {
             return Err(Objection::OtherVoters(own.voters.clone()));
         } else {
-            Part::Follows { node: leader }
+            Part::Follows { node: leader.node }
         };
         let uncertain =
             (own.last_index > own.commit_index).then(|| (own.commit_index + 1, own.last_index));
@@ -320,11 +341,13 @@ fn others_have_started(own: &Report, others: &[Report], members: &BTreeSet<u64>)
     })
 }
 
-/// A node that is not to survive has a more up-to-date log than every survivor.
-fn behind(own: &Report, others: &[Report], members: &BTreeSet<u64>) -> Option<Objection> {
-    let survivors = others.iter().chain([own]).filter(|report| members.contains(&report.node));
-    let best = survivors.map(Report::last).max()?;
-    let ahead = others.iter().filter(|report| report.last() > best).max_by_key(|it| it.last())?;
+/// A node that is not to survive has a more up-to-date log than the best survivor, and may have committed its end.
+fn behind(own: &Report, others: &[Report], best: &Report) -> Option<Objection> {
+    let is_contradicted =
+        |log: &Report| others.iter().chain([own]).any(|it| log.contradicts(it).is_some());
+    let ahead =
+        others.iter().filter(|report| report.last() > best.last() && !is_contradicted(report));
+    let ahead = ahead.max_by_key(|it| it.last())?;
     Some(Objection::Behind {
         node: ahead.node,
         index: ahead.last_index,
@@ -341,7 +364,10 @@ fn list(nodes: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raft_core::{LogId, LogIndex, Term, TermRuns};
+
     use super::super::report::PendingRecovery;
+    use super::super::tail::LogTail;
     use super::*;
 
     /// The report of a voter of three whose log ends in this entry.
@@ -368,6 +394,7 @@ mod tests {
             pending: None,
             is_in_operation: false,
             histories: Vec::new(),
+            tail: LogTail::default(),
         }
     }
 
@@ -416,6 +443,37 @@ mod tests {
         assert!(make(&report(3, 4, 10), &[report(2, 3, 99)], &[]).is_ok());
         let forced = Plan::make(&report(3, 4, 10), &[report(2, 4, 11)], &[], Force::Yes);
         assert_eq!(forced.unwrap().part, Part::Leads { index: 11, term: 6 + TERMS_SKIPPED });
+    }
+
+    /// The leader of term 4 has committed entry 10 of term 2, and node 4 has nothing after it. Node 5 led term 3.
+    #[test]
+    fn log_that_lacks_a_committed_entry_does_not_lead() {
+        let with_tail = |node, ends: &[(u64, u64)]| {
+            let mut terms = TermRuns::starting_after(LogId::ORIGIN);
+            for &(term, index) in ends {
+                terms.push_up_to(LogId::new(Term(term), LogIndex(index))).unwrap();
+            }
+            let (term, index) = ends[ends.len() - 1];
+            Report { tail: LogTail::of(&terms, LogIndex(ends[0].1)), ..report(node, term, index) }
+        };
+        let (four, five) = (with_tail(4, &[(2, 10)]), |ends| with_tail(5, ends));
+        let plan = |own: &Report, other: &Report, survivors: &[u64], force| {
+            Plan::make(own, std::slice::from_ref(other), survivors, force).map(drop)
+        };
+        let refused = Err(Objection::Contradicted { node: 5, by: 4, index: 10 });
+        for tail in [&[(1, 8), (3, 9)][..], &[(1, 8), (3, 10)], &[(1, 8), (1, 10), (3, 12)]] {
+            let five = five(tail);
+            assert_eq!(plan(&four, &five, &[4, 5], Force::Yes), refused);
+            assert_eq!(plan(&five, &four, &[4, 5], Force::Yes), refused);
+            assert_eq!(plan(&five, &four, &[5], Force::No), refused);
+            assert_eq!(plan(&five, &four, &[5], Force::Yes), Ok(()));
+            assert_eq!(plan(&four, &five, &[4], Force::No), Ok(()), "as the objection advises");
+            let recovered = Report { epoch: 1, ..five };
+            assert_eq!(plan(&recovered, &four, &[5], Force::No), Ok(()));
+        }
+        for tail in [&[(1, 8), (2, 10), (3, 12)][..], &[(3, 11)]] {
+            assert_eq!(plan(&four, &five(tail), &[4, 5], Force::No), Ok(()), "it has the entry");
+        }
     }
 
     /// Every survivor makes the same plan: one of them gets the membership.

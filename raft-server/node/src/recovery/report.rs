@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::tail::LogTail;
 use crate::history::HistoryId;
 
 /// What the data of one node holds.
@@ -56,6 +57,9 @@ pub struct Report {
     /// The identity of its history, and those from before its last recoveries. They are not in the serialized form either.
     #[serde(skip)]
     pub histories: Vec<HistoryId>,
+    /// The end of its log. It is not in the serialized form either.
+    #[serde(skip)]
+    pub tail: LogTail,
 }
 
 /// A recovery whose cluster has not appended to the log of a survivor yet. It may be repeated: its result is the same.
@@ -85,5 +89,11 @@ impl Report {
     /// The last entry, by which logs are compared (Raft §5.4.1).
     pub(super) const fn last(&self) -> (u64, u64) {
         (self.last_term, self.last_index)
+    }
+
+    /// See [`LogTail::contradicts`]. An earlier recovery may have given up any entry.
+    pub(super) fn contradicts(&self, other: &Self) -> Option<u64> {
+        let is_same_cluster = self.epoch_in_operation() == other.epoch_in_operation();
+        self.tail.contradicts(&other.tail).filter(|_| is_same_cluster)
     }
 }

@@ -12,6 +12,7 @@ use raft_core::{
 
 use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED, check_reports};
 use super::report::{PendingRecovery, Report};
+use super::tail::LogTail;
 use crate::history::{HistoryId, Origin};
 use crate::witness::MARKER;
 
@@ -51,7 +52,7 @@ pub struct StoppedLog {
 }
 
 impl StoppedLog {
-    /// Reads a log. The index that the state machine has `applied` and the last indexes of the `snapshots` are only
+    /// Reads a log. What the state machine has `applied` counts as committed. The last indexes of the `snapshots` are only
     /// reported.
     ///
     /// # Errors
@@ -64,9 +65,8 @@ impl StoppedLog {
         snapshots: &[LogIndex],
     ) -> Result<Self, StoreError> {
         let recovered = store.recover()?;
-        let (applied_index, snapshots) =
-            (applied.get(), snapshots.iter().map(|it| it.get()).collect());
-        let report = Report { applied_index, snapshots, ..report(identity, &mark, &recovered) };
+        let snapshots = snapshots.iter().map(|it| it.get()).collect();
+        let report = Report { snapshots, ..report(identity, &mark, &recovered, applied) };
         Ok(Self { store, identity, mark, recovered, report })
     }
 
@@ -217,11 +217,17 @@ impl fmt::Debug for StoppedLog {
     }
 }
 
-fn report(identity: Identity, mark: &RecoveryMark, recovered: &Recovered) -> Report {
+fn report(
+    identity: Identity,
+    mark: &RecoveryMark,
+    recovered: &Recovered,
+    applied: LogIndex,
+) -> Report {
     let (hard_state, last) = (recovered.hard_state, recovered.terms.last());
     let (version, membership) = recovered.memberships.last().cloned().unwrap_or_default();
     let ids = |set: &BTreeSet<NodeId>| set.iter().map(|id| id.get()).collect();
     let pending = pending(mark, recovered);
+    let commit = hard_state.commit.max(recovered.base.index);
     Report {
         format: Report::FORMAT,
         cluster: identity.cluster.to_string(),
@@ -233,8 +239,8 @@ fn report(identity: Identity, mark: &RecoveryMark, recovered: &Recovered) -> Rep
         first_index: recovered.base.index.next().get(),
         last_index: last.index.get(),
         last_term: last.term.get(),
-        commit_index: hard_state.commit.max(recovered.base.index).get(),
-        applied_index: 0,
+        commit_index: commit.get(),
+        applied_index: applied.get(),
         snapshots: Vec::new(),
         membership_version: version.get(),
         voters: ids(&membership.voters),
@@ -244,6 +250,7 @@ fn report(identity: Identity, mark: &RecoveryMark, recovered: &Recovered) -> Rep
         is_in_operation: mark.recovered_at.is_some() && pending.is_none(),
         pending,
         histories: HistoryId::all_in(recovered),
+        tail: LogTail::of(&recovered.terms, commit.max(applied)),
     }
 }
 

@@ -96,6 +96,7 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
             printed["data_dir"] = json!(data_dir.path.display().to_string());
             printed["data_dir_source"] = json!(data_dir.source);
             printed["skipped_revisions"] = json!(args.bump_revision);
+            printed["tail"] = json!(report.tail);
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
             }

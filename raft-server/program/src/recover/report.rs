@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_server_node::HistoryId;
-use raft_server_node::recovery::{PendingRecovery, Report};
+use raft_server_node::recovery::{LogTail, PendingRecovery, Report};
 use raft_server_operations::config::saved_text;
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_protocol::program_name::PROGRAM;
@@ -20,6 +20,8 @@ struct Printed {
     in_operation: bool,
     #[serde(default)]
     histories: Vec<HistoryId>,
+    #[serde(default)]
+    tail: LogTail,
 }
 
 /// Reads the report of another node.
@@ -33,11 +35,12 @@ pub(super) fn read(path: &Path) -> Result<Report, Failure> {
         Failure::new(Exit::Config, message)
     };
     let text = saved_text::read(path).map_err(|error| failure(error.to_string()))?;
-    let Printed { mut report, pending, in_operation, histories } =
+    let Printed { mut report, pending, in_operation, histories, tail } =
         serde_json::from_str(&text).map_err(|error| failure(error.to_string()))?;
     if report.format != Report::FORMAT {
         return Err(failure(format!("it has format {}, not {}", report.format, Report::FORMAT)));
     }
-    (report.pending, report.is_in_operation, report.histories) = (pending, in_operation, histories);
+    (report.pending, report.is_in_operation) = (pending, in_operation);
+    (report.histories, report.tail) = (histories, tail);
     Ok(report)
 }
