@@ -160,6 +160,19 @@ pub enum Objection {
         /// The index of the committed entry.
         index: u64,
     },
+    /// A survivor was left out of an earlier recovery, and has committed an entry which that has given up.
+    #[error(
+        "node {node} was left out when the cluster of node {by} was recovered, and would never follow it: that cluster lacks \
+         entry {index}; recover without node {node}, keep its directory, and add it with a new one"
+    )]
+    LeftBehind {
+        /// That survivor.
+        node: u64,
+        /// The survivor with the most up-to-date log.
+        by: u64,
+        /// The index of the committed entry.
+        index: u64,
+    },
 }
 
 impl Objection {
@@ -169,6 +182,7 @@ impl Objection {
             Self::Contradicted { by, .. } => !survivors.contains(by),
             Self::QuorumExists { .. } | Self::Behind { .. } | Self::WitnessAhead { .. } => true,
             Self::Witness(_)
+            | Self::LeftBehind { .. }
             | Self::NoMembership
             | Self::Broken { .. }
             | Self::OtherCluster { .. }
@@ -218,10 +232,7 @@ impl Plan {
             .filter(|report| members.contains(&report.node))
             .max_by_key(|report| (report.last(), report.node))
             .unwrap_or(own);
-        let contradictions = all().map(|other| {
-            let index = leader.contradicts(other)?;
-            Some(Objection::Contradicted { node: leader.node, by: other.node, index })
-        });
+        let contradictions = all().map(|other| contradiction(leader, other, &members));
         let objections = [quorum_exists(own, others), behind(own, others, leader)];
         let refused = |it: &Objection| force == Force::No || !it.can_be_overridden(&members);
         if let Some(objection) =
@@ -341,6 +352,15 @@ fn others_have_started(own: &Report, others: &[Report], members: &BTreeSet<u64>)
     })
 }
 
+/// The log that is to lead lacks an entry that another node has committed.
+fn contradiction(leader: &Report, other: &Report, members: &BTreeSet<u64>) -> Option<Objection> {
+    if let Some(index) = leader.has_given_up(other).filter(|_| members.contains(&other.node)) {
+        return Some(Objection::LeftBehind { node: other.node, by: leader.node, index });
+    }
+    let index = leader.contradicts(other)?;
+    Some(Objection::Contradicted { node: leader.node, by: other.node, index })
+}
+
 /// A node that is not to survive has a more up-to-date log than the best survivor, and may have committed its end.
 fn behind(own: &Report, others: &[Report], best: &Report) -> Option<Objection> {
     let is_contradicted =
@@ -398,6 +418,16 @@ mod tests {
         }
     }
 
+    /// `ends` are the last entries of terms. The first one is committed.
+    fn with_tail(node: u64, ends: &[(u64, u64)]) -> Report {
+        let mut terms = TermRuns::starting_after(LogId::ORIGIN);
+        for &(term, index) in ends {
+            terms.push_up_to(LogId::new(Term(term), LogIndex(index))).unwrap();
+        }
+        let (term, index) = ends[ends.len() - 1];
+        Report { tail: LogTail::of(&terms, LogIndex(ends[0].1)), ..report(node, term, index) }
+    }
+
     fn make(own: &Report, others: &[Report], survivors: &[u64]) -> Result<Plan, Objection> {
         Plan::make(own, others, survivors, Force::No)
     }
@@ -448,14 +478,6 @@ mod tests {
     /// The leader of term 4 has committed entry 10 of term 2, and node 4 has nothing after it. Node 5 led term 3.
     #[test]
     fn log_that_lacks_a_committed_entry_does_not_lead() {
-        let with_tail = |node, ends: &[(u64, u64)]| {
-            let mut terms = TermRuns::starting_after(LogId::ORIGIN);
-            for &(term, index) in ends {
-                terms.push_up_to(LogId::new(Term(term), LogIndex(index))).unwrap();
-            }
-            let (term, index) = ends[ends.len() - 1];
-            Report { tail: LogTail::of(&terms, LogIndex(ends[0].1)), ..report(node, term, index) }
-        };
         let (four, five) = (with_tail(4, &[(2, 10)]), |ends| with_tail(5, ends));
         let plan = |own: &Report, other: &Report, survivors: &[u64], force| {
             Plan::make(own, std::slice::from_ref(other), survivors, force).map(drop)
@@ -474,6 +496,31 @@ mod tests {
         for tail in [&[(1, 8), (2, 10), (3, 12)][..], &[(3, 11)]] {
             assert_eq!(plan(&four, &five(tail), &[4, 5], Force::No), Ok(()), "it has the entry");
         }
+    }
+
+    /// Node 5 was recovered alone at entry 500, and its cluster has acknowledged writes since. Then node 4 returns.
+    #[test]
+    fn writes_of_a_recovered_cluster_are_not_given_up_for_a_node_that_it_has_left_behind() {
+        let (late, later) = (2 + TERMS_SKIPPED, 2 + 2 * TERMS_SKIPPED);
+        let pending = |has_membership| Some(PendingRecovery { epoch_before: 1, has_membership });
+        let left = with_tail(4, &[(3, 1000)]);
+        let marked = Report { epoch: 2, pending: pending(false), ..left.clone() };
+        let recovered = |ends: &[(u64, u64)]| Report { epoch: 1, ..with_tail(5, ends) };
+        let again = with_tail(5, &[(late, 600), (later, 601)]);
+        let again = Report { epoch: 2, pending: pending(true), ..again };
+        for five in [recovered(&[(late, 600)]), recovered(&[(2, 500), (late, 600)]), again] {
+            for four in [&left, &marked] {
+                let (of_four, of_five) = ([four.clone()], [five.clone()]);
+                let refused = Err(Objection::LeftBehind { node: 4, by: 5, index: 1000 });
+                assert_eq!(Plan::make(four, &of_five, &[4, 5], Force::Yes), refused);
+                assert_eq!(Plan::make(&five, &of_four, &[4, 5], Force::Yes), refused);
+                let alone = make(four, &of_five, &[4]);
+                assert!(matches!(alone, Err(Objection::Behind { node: 5, .. })), "{alone:?}");
+                assert!(make(&five, &of_four, &[5]).is_ok(), "as the objection advises");
+            }
+        }
+        let lagging = with_tail(4, &[(2, 400)]);
+        assert!(make(&lagging, &[recovered(&[(late, 600)])], &[4, 5]).is_ok());
     }
 
     /// Every survivor makes the same plan: one of them gets the membership.

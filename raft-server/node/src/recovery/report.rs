@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::plan::TERMS_SKIPPED;
 use super::tail::LogTail;
 use crate::history::HistoryId;
 
@@ -93,7 +94,23 @@ impl Report {
 
     /// See [`LogTail::contradicts`]. An earlier recovery may have given up any entry.
     pub(super) fn contradicts(&self, other: &Self) -> Option<u64> {
-        let is_same_cluster = self.epoch_in_operation() == other.epoch_in_operation();
+        let is_same_cluster =
+            self.epoch_in_operation() == other.epoch_in_operation() && !self.succeeds(other);
         self.tail.contradicts(&other.tail).filter(|_| is_same_cluster)
+    }
+
+    /// An entry that `other` has committed, and that a recovery of this node's cluster has given up.
+    pub(super) fn has_given_up(&self, other: &Self) -> Option<u64> {
+        self.tail.contradicts(&other.tail).filter(|_| self.succeeds(other))
+    }
+
+    /// Whether this node has run in a cluster that was recovered without `other`. The epochs alone do not tell: a pending
+    /// recovery gives `other` the highest epoch of its reports. But the terms of a recovered cluster are far later.
+    fn succeeds(&self, other: &Self) -> bool {
+        let is_far_later = |term: u64| term.saturating_sub(other.last_term) > TERMS_SKIPPED / 2;
+        let term_in_operation =
+            if self.has_appended() { self.tail.committed_term() } else { Some(self.last_term) };
+        self.epoch_in_operation() > other.epoch_in_operation()
+            || term_in_operation.is_some_and(is_far_later)
     }
 }

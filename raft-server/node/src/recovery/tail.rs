@@ -31,4 +31,9 @@ impl LogTail {
         let lacks_it = own_commit < index && own_term != Some(term);
         (lacks_it && self.0.last() > other.0.last()).then_some(index)
     }
+
+    /// The term of the last entry that is known to be committed.
+    pub(super) fn committed_term(&self) -> Option<u64> {
+        self.0.first().map(|it| it.0)
+    }
 }
