@@ -9,9 +9,10 @@ pub use raft_server_protocol::wire::Consistency;
 pub use {
     raft_server_operations::process::exit::{Exit, Failure},
     raft_server_operations::server::{Running, Surroundings},
-    raft_server_operations::{HostPorts, OpenHostPorts, Service, Serving, config},
+    raft_server_operations::{HostPorts, OpenHostPorts, Service, Serving, ShutdownSignal, config},
     raft_server_port::{Action, Port, PortConfig},
     raft_server_program::{
         HostOperations, Invocation, Operations, main, run, verbs::ConnectionArgs, with_operations,
     },
+    raft_server_protocol::program_name::PROGRAM,
 };

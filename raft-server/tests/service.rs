@@ -2,12 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::FutureExt;
+use futures_util::future::{select_all, try_join_all};
 use raft_core::{ClusterId, MembershipChange, NodeId, Priority};
-use raft_server::NodeHandle;
 use raft_server::certificates::{Authority, Validity};
 use raft_server::loopback_ports::LoopbackPorts;
 use raft_server::service::config::{self, Config, ConfigError, ProgramKind};
@@ -16,9 +17,11 @@ use raft_server::service::{
     TlsIdentity, TypedClient,
 };
 use raft_server::typed::{InMemory, RequestTypes, TypedMachine};
+use raft_server::{NodeHandle, ProblemKind};
 use raft_transport_quic::tls::PeerIdentity;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::{Notify, mpsc};
 
 const CLUSTER: ClusterId = ClusterId(7);
 
@@ -220,21 +223,16 @@ async fn request_needs_its_role_and_the_consent_of_the_program() {
 
 #[tokio::test]
 async fn routes_in_another_server_have_the_metric_of_every_alert() {
-    let (site, (sender, mut routes)) = (Site::new(), tokio::sync::mpsc::unbounded_channel());
+    let (site, (sender, mut routes)) = (Site::new(), mpsc::unbounded_channel());
     let service =
         service().task(move |it| std::future::ready(sender.send(it.routes).map_err(Into::into)));
     let running = site.start(service, "limit_connection_response_bytes = '256KiB'").await;
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mut stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let server = axum::Router::new().nest("/raft", routes.recv().await.unwrap());
-    tokio::spawn(async { axum::serve(listener, server).await });
 
     let sum = site.client::<Sum>("web");
     sum.propose(&Command::Add(200 << 10)).await.unwrap();
     try_join_all((0..20).map(|_| sum.read(&1))).await.unwrap();
-    let mut page = String::new();
-    stream.write_all(b"GET /raft/metrics HTTP/1.0\r\n\r\n").await.unwrap();
-    stream.read_to_string(&mut page).await.unwrap();
+    let page = get(server, "/raft/metrics").await;
     assert!(page.contains("\nraft_client_response_bytes_peak 204803\n"), "{page}");
     let alerts = include_str!("../monitoring/alerts.yml").split([' ', '(', '\n']);
     // Prometheus adds the first, and only a cluster with a witness has the second.
@@ -324,6 +322,117 @@ async fn task_that_fails_or_panics_is_a_problem_of_a_node_that_keeps_serving() {
     }
     let problems = running.node.problems().await;
     assert!(problems.len() == 2 && problems.iter().all(|it| !it.kind.fails_readiness()));
+}
+
+/// `shutdown_grace` is a minute, so that a wait for the last task would take 30 seconds.
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_drain_and_see_their_leadership_end_and_one_that_ignores_the_signal_delays_nothing() {
+    let (site, (sender, mut said)) = (Site::new(), mpsc::unbounded_channel());
+    let of_leader = sender.clone();
+    let service = service()
+        .task(move |serving| {
+            let (say, shutdown) = (sender.clone(), serving.shutdown.wait());
+            async move {
+                shutdown.await;
+                for _ in 0..50 {
+                    serving.machine.propose(&Command::Add(1)).await?;
+                }
+                Ok(say.send("drained")?)
+            }
+        })
+        .task(move |serving| {
+            let say = of_leader.clone();
+            async move {
+                let leading = serving.machine.node().leading().await?;
+                say.send("leads")?;
+                leading.ended().await;
+                Ok(say.send("has led")?)
+            }
+        })
+        .task(async |_| std::future::pending().await);
+    let running = site.start(service, "").await;
+    assert_eq!(said.recv().await, Some("leads"));
+    tokio::time::timeout(Duration::from_secs(29), running.shut_down()).await.unwrap().unwrap();
+    assert_eq!([said.try_recv(), said.try_recv()], [Ok("drained"), Ok("has led")]);
+}
+
+#[tokio::test]
+async fn task_that_does_not_finish_draining_is_dropped_before_the_grace_ends() {
+    let (site, is_draining) = (Site::new(), Arc::new(Notify::new()));
+    let held = Arc::clone(&is_draining);
+    let service = service().task(move |serving| {
+        let (shutdown, held) = (serving.shutdown.wait(), Arc::clone(&held));
+        async move {
+            shutdown.await;
+            held.notify_one();
+            std::future::pending().await
+        }
+    });
+    let mut config = site.config(ProgramKind::Typed, "").unwrap();
+    config.shutdown_grace = Duration::from_secs(10);
+    let running = service.start(config, Surroundings::default()).await.unwrap();
+    running.node.leading().await.unwrap();
+    running.shut_down().await.unwrap();
+    assert!(is_draining.notified().now_or_never().is_some());
+    assert_eq!(Arc::strong_count(&is_draining), 1, "the task is dropped");
+}
+
+#[tokio::test]
+async fn leader_whose_essential_task_is_down_is_not_ready_and_hands_over() {
+    let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
+    let (broken, broken_node) = tokio::sync::watch::channel(None);
+    let service = service().essential_task(move |serving| {
+        let (mut broken, own) = (broken_node.clone(), serving.machine.node().identity().node);
+        async move {
+            broken.wait_for(|it| *it == Some(own)).await?;
+            Err("the port is in use".into())
+        }
+    });
+    let configs = site.pair(ProgramKind::Typed, "", &ports);
+    let starts = configs.map(|it| service.clone().start(it, Surroundings::default()));
+    let members = try_join_all(starts).await.unwrap();
+    let leads = |at: usize| members[at].node.leading().map(move |_| at).boxed();
+    let (first, ..) = select_all([leads(0), leads(1)]).await;
+    let node = &members[first].node;
+    broken.send(Some(node.identity().node)).unwrap();
+    tokio::time::timeout(Duration::from_secs(60), leads(1 - first)).await.unwrap();
+    let problems = node.problems().await;
+    let down = problems.iter().find(|it| it.kind == ProblemKind::EssentialTaskDown).unwrap();
+    assert!(down.kind.fails_readiness() && down.text.contains("in use"), "{down}");
+}
+
+/// The body of the response to a GET at these routes.
+async fn get(routes: axum::Router, path: &str) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    tokio::spawn(async { axum::serve(listener, routes).await });
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response.split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+#[tokio::test]
+async fn pages_have_the_metrics_the_version_and_the_reads_of_the_program() {
+    let (site, (sender, mut servings)) = (Site::new(), mpsc::unbounded_channel());
+    let service = service()
+        .version("1.7.0")
+        .metrics(&1, |page, text| page.gauge("sum", "The sum", text.len() as u64))
+        .metrics(&0, |page, _| page.gauge("quotient", "Its query panics", 0))
+        .task(move |it| std::future::ready(Ok(drop(sender.send(it)))));
+    let running = site.start(service, "").await;
+    let serving = servings.recv().await.unwrap();
+    serving.machine.propose(&Command::Add(3)).await.unwrap();
+    serving.machine.read(&1).await.unwrap();
+    site.client::<Sum>("web").read(&1).await.unwrap();
+    assert_eq!(running.node.queries_answered(), Some(2));
+
+    let page = get(serving.routes.clone(), "/metrics").await;
+    assert!(page.contains("\nsum 3\n") && !page.contains("quotient"), "{page}");
+    assert!(page.ends_with("\nraft_program_metrics_missing 1\n# EOF\n"), "{page}");
+    assert_eq!(page.matches("# EOF").count(), 1);
+    let overview = get(serving.routes, "/v1/overview").await;
+    assert!(overview.contains("+v1 (program 1.7.0)"), "{overview}");
 }
 
 const LEASES: &str = "lease = true";

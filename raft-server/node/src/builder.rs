@@ -450,6 +450,7 @@ impl NodeBuilder {
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
         shared.set_host(&host);
+        self.managed.iter().for_each(|view| view.state().has_threads = !host.is_simulated());
         shared.managed = self.managed;
         shared.recordings =
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));

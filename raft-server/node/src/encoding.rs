@@ -26,6 +26,19 @@ impl EncodingError {
         Self { reason }
     }
 
+    /// Postcard keeps no text of serde's errors. The usual one is an unknown variant.
+    fn of_decoding<T>(error: &postcard::Error) -> Self {
+        if *error != postcard::Error::SerdeDeCustom {
+            return Self::of::<T>("decode", error);
+        }
+        let reason = format!(
+            "cannot decode {}: it has a variant or a value that this program does not know; if it \
+             is of a later version, upgrade this program",
+            type_name::<T>()
+        );
+        Self { reason }
+    }
+
     pub(crate) fn needs_upgrade(version: u32) -> Self {
         let remedy = "send it again after the cluster is upgraded";
         Self {
@@ -52,7 +65,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(EncodingError::of::<T>("decode", "further bytes follow")),
-        Err(error) => Err(EncodingError::of::<T>("decode", error)),
+        Err(error) => Err(EncodingError::of_decoding::<T>(&error)),
     }
 }
 
@@ -68,7 +81,7 @@ pub fn decode_untrusted<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Encoding
             Err(EncodingError::of::<T>("decode", "it is nested too deeply"))
         }
         Ok(_) => Err(EncodingError::of::<T>("decode", "further bytes follow")),
-        Err(error) => Err(EncodingError::of::<T>("decode", error)),
+        Err(error) => Err(EncodingError::of_decoding::<T>(&error)),
     }
 }
 
@@ -96,4 +109,19 @@ impl<'a> Flavor<'a> for Shallow<'a> {
 fn stack_position() -> usize {
     let local = 0_u8;
     (&raw const local).addr()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A client of the next version sends that, and every new client after a rollback.
+    #[test]
+    fn unknown_variant_is_blamed_on_the_version_and_not_on_attributes() {
+        for decode in [decode::<Result<(), ()>>, decode_untrusted] {
+            let text = decode(&[2]).unwrap_err().to_string();
+            assert!(text.contains("later version") && !text.contains("untagged"), "{text}");
+            assert!(decode(&[]).unwrap_err().to_string().contains("untagged"));
+        }
+    }
 }

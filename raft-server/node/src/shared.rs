@@ -82,6 +82,8 @@ pub(crate) struct Shared {
     /// The best health among the voters, when this node last led without being healthy.
     pub(crate) best_health: Published<Health>,
     is_leaving: AtomicBool,
+    /// What the program has said of itself.
+    pub(crate) is_impaired: AtomicBool,
     /// The configuration in force.
     pub(crate) membership: Arc<PublishedMembership>,
     pub(crate) history: Published<HistoryStatus>,
@@ -166,6 +168,7 @@ impl Shared {
             health: Published::default(),
             best_health: Published::default(),
             is_leaving: AtomicBool::new(false),
+            is_impaired: AtomicBool::new(false),
             membership: Arc::new(PublishedMembership::of(core)),
             history: Published::default(),
             refusals,

@@ -212,6 +212,23 @@ fn voters_that_all_have_little_space_keep_their_leader_and_accept_transfers() {
 }
 
 #[test]
+fn impaired_leader_gives_way_to_a_healthy_voter_only() {
+    let (mut c, disks) = cluster();
+    disks.set(&[2], 1);
+    [1, 3].into_iter().for_each(|node| c.node_handle(node).set_impaired(true));
+    run(&mut c, 30);
+    assert_eq!(leader_and_term(&mut c), (Some(1), 1), "little space is worse");
+    write(&mut c, 1, "a").unwrap();
+    c.node_handle(3).set_impaired(false);
+    run(&mut c, 10);
+    assert_eq!(leader_and_term(&mut c), (Some(3), 2));
+    assert_eq!(transfer(&mut c, Some(1)), NO_TARGET);
+    disks.set(&[3], 1);
+    run(&mut c, 10);
+    assert_eq!(leader_and_term(&mut c), (Some(1), 3));
+}
+
+#[test]
 fn leader_that_stops_gives_way_to_a_voter_with_little_space() {
     let (mut c, disks) = cluster();
     disks.set(&[2, 3], 1);

@@ -26,6 +26,7 @@ mod members;
 mod membership;
 mod never_blocks;
 mod problems;
+mod quick_copies;
 mod quorum_guard;
 mod reads;
 mod recordings;

@@ -11,9 +11,9 @@ pub mod overview;
 pub mod process;
 pub mod server;
 mod service;
-mod tasks;
 pub mod telemetry;
 pub mod terminal;
 
 pub use host::{HostPorts, OpenHostPorts};
+pub use server::tasks::ShutdownSignal;
 pub use service::{Service, Serving};

@@ -46,10 +46,11 @@ pub(crate) fn run<P: Product>(
     let mut members = None;
     let verdict = if args.paths.is_empty() {
         let (config, warnings) = args.of_one.load(P::Storage::KIND)?;
+        product.check_own_settings(&config)?;
         members = args.network.map(|_| config.members.clone());
         check_node(product, config, warnings)?
     } else {
-        check_files::run::<P>(&args.paths, &args.of_one.settings)?
+        check_files::run(product, &args.paths, &args.of_one.settings)?
     };
     if !variables.is_empty() {
         lines(format_args!(

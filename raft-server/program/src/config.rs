@@ -1,11 +1,13 @@
 //! `raft-server config`: documentation of the configuration.
 
 use clap::Subcommand;
-use raft_server_operations::config::{ProgramKind, reference_for};
+use raft_server_operations::config::{reference_for, table_reference};
 use raft_server_operations::process::exit::Failure;
+use raft_server_operations::server::Storage;
 use raft_server_protocol::program_name::PROGRAM;
 
 use crate::output::print_text;
+use crate::product::Product;
 
 /// The commands on the configuration.
 #[derive(Subcommand, Debug)]
@@ -15,8 +17,12 @@ pub(crate) enum ConfigCommand {
 }
 
 /// Runs a command on the configuration.
-pub(crate) fn run(command: &ConfigCommand, kind: ProgramKind) -> Result<(), Failure> {
+pub(crate) fn run<P: Product>(command: &ConfigCommand, product: &P) -> Result<(), Failure> {
     match command {
-        ConfigCommand::Reference => print_text(PROGRAM.named_in(&reference_for(kind)).trim_end()),
+        ConfigCommand::Reference => {
+            let mut text = PROGRAM.named_in(&reference_for(P::Storage::KIND));
+            text.extend(product.own_settings().map(table_reference));
+            print_text(text.trim_end())
+        }
     }
 }

@@ -72,12 +72,12 @@ impl Operation {
                 dev::run(&args)?;
             }
             Self::Init(mut args) => {
-                args.is_typed = is_typed;
+                (args.is_typed, args.own_settings) = (is_typed, product.own_settings());
                 init::run(args)?;
             }
             Self::Check(args) => check::run(&product, *args, &called.variables)?,
             Self::Cert(command) => cert::run(command)?,
-            Self::Config(command) => config::run(&command, P::Storage::KIND)?,
+            Self::Config(command) => config::run(&command, &product)?,
             Self::Log(command) => log::run(&command)?,
             Self::Snapshot(SnapshotCommand::Save(args)) => {
                 return verbs::exit_code(verbs::save(*args, P::ETCD));

@@ -30,6 +30,16 @@ pub trait Product {
     /// Its storage.
     fn storage(&self) -> &Self::Storage;
 
+    /// The defaults of the settings in a table of its own, in TOML.
+    fn own_settings(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Checks that table.
+    fn check_own_settings(&self, _config: &Config) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Starts a node.
     fn start(
         self,

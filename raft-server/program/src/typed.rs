@@ -69,7 +69,9 @@ pub fn run<M: Versioned, Own: Subcommand>(
     send: impl AsyncFnOnce(Own, TypedClient<M::Requests>) -> Result<(), BoxError>,
 ) -> ExitCode {
     PROGRAM.set(name);
-    let version = format!("{}+v{}", env!("CARGO_PKG_VERSION"), M::VERSION_MAX).leak();
+    let of_library = format!("{}+v{}", env!("CARGO_PKG_VERSION"), M::VERSION_MAX);
+    let version = service.declared_version().map(|own| format!("{own} (raft-server {of_library})"));
+    let version = version.unwrap_or(of_library).leak();
     let own = Own::augment_subcommands(Command::new(name).version(&*version));
     let flags = adapted(ConnectionArgs::augment_args(Command::new(name)));
     let own = own
@@ -133,15 +135,15 @@ impl Operations {
 }
 
 impl ConnectionArgs {
-    /// Makes requests to this cluster, on a runtime of their own. An [`Error`] of the client decides the exit code.
+    /// Makes requests to this cluster, on a runtime of their own. An [`Error`] of the client or a [`Failure`] decides the exit
+    /// code, also as the source of another error.
     pub fn send<R: RequestTypes>(
         &self,
         requests: impl AsyncFnOnce(TypedClient<R>) -> Result<(), BoxError>,
     ) -> Result<ExitCode, Failure> {
-        let failed =
-            |it: BoxError| it.downcast::<Error>().map_or_else(VerbError::Other, |it| (*it).into());
         exit_code(async {
-            requests(TypedClient::new(self.connect()?)).await.map(|()| Ended::Done).map_err(failed)
+            let outcome = requests(TypedClient::new(self.connect()?)).await;
+            outcome.map(|()| Ended::Done).map_err(VerbError::of_program)
         })
     }
 }
@@ -176,6 +178,14 @@ impl<M: Versioned> Product for Service<M> {
 
     fn storage(&self) -> &Self {
         self
+    }
+
+    fn own_settings(&self) -> Option<&'static str> {
+        self.declared_settings()
+    }
+
+    fn check_own_settings(&self, config: &Config) -> Result<(), Failure> {
+        self.check_settings(config)
     }
 
     async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {

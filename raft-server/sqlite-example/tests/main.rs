@@ -3,5 +3,6 @@
 mod kit;
 mod nodes;
 mod processes;
+mod program;
 mod service;
 mod statements;

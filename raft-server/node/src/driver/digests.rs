@@ -76,7 +76,10 @@ impl DigestComparison {
     ) {
         self.forget_outdated(core);
         for (index, digest) in arrivals.digests.drain(..) {
-            self.add(index, digest);
+            // A deferred digest of the state may have ended first, and shows more.
+            if !(OF_OUTPUTS.contains(&digest.version) && self.own.contains_key(&index)) {
+                self.add(index, digest);
+            }
         }
         let send = |to, digests| {
             let _ = transport.send_to_host(to, HostMessage::Digests(digests).encode());

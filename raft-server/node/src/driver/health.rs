@@ -6,6 +6,7 @@
 //! transfers its leadership. If no voter is healthy, it tells the followers the best health, and those that have it stop
 //! declining. So a node moves its leadership by itself only to a healthier one.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use raft_core::recording::Note;
@@ -48,6 +49,8 @@ impl Driver {
             Health::Stalled
         } else if self.is_low_on_space() && self.has_timers() {
             Health::LowOnSpace
+        } else if self.shared.is_impaired.load(Ordering::Acquire) {
+            Health::Impaired
         } else {
             Health::Healthy
         };

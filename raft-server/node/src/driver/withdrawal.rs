@@ -34,7 +34,7 @@ impl Driver {
                 self.core.commit_index() > withdrawal.commit && !self.is_withdrawn()
             }
             Cause::HungMachine => !self.is_machine_stalled(),
-            Cause::LowOnSpace => self.health.own == Health::Healthy,
+            Cause::LowOnSpace => self.health.own < Health::LowOnSpace,
         };
         if has_ended {
             self.health.withdrawal = None;
@@ -94,7 +94,7 @@ impl Driver {
 
     /// Whether a follower waits in vain for a snapshot. Otherwise that is only slow, or the follower refuses it.
     fn lacks_snapshot(&self) -> bool {
-        self.health.own != Health::Healthy
+        self.health.own >= Health::LowOnSpace
             || self.shared.snapshots().is_some_and(|it| it.last_failure.read(Option::is_some))
     }
 
@@ -137,7 +137,8 @@ impl Driver {
             return health != Health::Stalled;
         }
         let lacks_entries = FollowerFinding::BeyondWitness { node: voter }.into();
-        health == Health::Healthy && !self.core.explain(self.now).findings.contains(&lacks_entries)
+        health < Health::LowOnSpace
+            && !self.core.explain(self.now).findings.contains(&lacks_entries)
     }
 
     /// After each withdrawal that has not helped, this node leads for twice as long before it tries again.

@@ -1,5 +1,7 @@
 //! The health of a node, and its graceful stop.
 
+use std::sync::atomic::Ordering;
+
 use raft_core::{Refusal, RoleKind};
 
 use super::node_handle::NodeHandle;
@@ -13,6 +15,15 @@ impl NodeHandle {
     #[must_use]
     pub fn health(&self) -> Health {
         self.shared().health.get()
+    }
+
+    /// States whether a part of the program that a leader needs does not work. The node is then
+    /// [`Impaired`](Health::Impaired), and leaves the leadership to healthier voters. It still votes, stores and serves.
+    pub fn set_impaired(&self, is_impaired: bool) {
+        if self.shared().is_impaired.swap(is_impaired, Ordering::AcqRel) != is_impaired {
+            // An idle driver has to notice it.
+            self.shared().mailbox.post(|_| {});
+        }
     }
 
     /// Stops the node so that the cluster goes on at once: [`hand_over`](Self::hand_over), and then

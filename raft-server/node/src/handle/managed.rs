@@ -1,5 +1,6 @@
 //! The sessions and the upgrades of a node with a [`Managed`](crate::typed::Managed) state machine.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,6 +32,12 @@ impl NodeHandle {
     #[must_use]
     pub fn machine_versions(&self) -> Option<(u32, u32)> {
         self.shared().managed.as_ref().map(|view| (view.state().version, view.version_max))
+    }
+
+    /// How many queries the [typed handles](crate::typed::TypedHandle) of this node have answered.
+    #[must_use]
+    pub fn queries_answered(&self) -> Option<u64> {
+        self.shared().managed.as_ref().map(|view| view.queries.load(Ordering::Relaxed))
     }
 
     /// Opens a session for a caller whom the program has authenticated. Safe to repeat: an unused session is evicted in time.

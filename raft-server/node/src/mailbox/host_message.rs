@@ -213,6 +213,7 @@ mod tests {
             ),
             (HostMessage::Files(FilesMessage::Answer { id: 5, accepts: true }), vec![4, 1, 5, 1]),
             (HostMessage::Health(HealthMessage::Own(Health::Leaving)), vec![5, 0, 3]),
+            (HostMessage::Health(HealthMessage::Own(Health::Impaired)), vec![5, 0, 4]),
             (HostMessage::Health(HealthMessage::Best(Health::LowOnSpace)), vec![5, 1, 1]),
             (
                 HostMessage::Health(HealthMessage::Search(Search {

@@ -1,6 +1,7 @@
 //! What a managed state machine shares with the handles and the driver of its node.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ pub struct ManagedView {
     pub(crate) state: Mutex<ViewState>,
     /// Notified when the state machine is no longer held.
     pub(crate) released: Notify,
+    /// The queries that typed handles have answered.
+    pub(crate) queries: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +49,8 @@ pub(crate) struct ViewState {
     pub(crate) upgrades: usize,
     /// The latest commands that were not executed, ascending.
     pub(crate) skipped: VecDeque<LogIndex>,
+    /// Whether the state machine may start a thread. That of a simulated node may not.
+    pub(crate) has_threads: bool,
 }
 
 impl ManagedView {
@@ -57,7 +62,7 @@ impl ManagedView {
         waits_for_command: bool,
     ) -> Self {
         let state = Mutex::new(ViewState { waits_for_command, ..ViewState::default() });
-        Self { version_max, check, state, released: Notify::new() }
+        Self { version_max, check, state, released: Notify::new(), queries: AtomicU64::new(0) }
     }
 
     /// States the version of the [record](super::record::Record), and that of the state machine.

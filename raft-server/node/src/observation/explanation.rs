@@ -184,7 +184,7 @@ impl HostFinding {
             Self::SpaceLow { .. } | Self::Unhealthy(Health::LowOnSpace) => ProblemKind::LowOnSpace,
             Self::Unhealthy(Health::Stalled) => ProblemKind::Stalled,
             Self::Diverged(_) => ProblemKind::Diverged,
-            Self::Unhealthy(Health::Healthy | Health::Leaving)
+            Self::Unhealthy(Health::Healthy | Health::Impaired | Health::Leaving)
             | Self::PeerUnconnected { .. }
             | Self::LogWrite { .. }
             | Self::QueueFills { .. }

@@ -52,6 +52,8 @@ pub enum ProblemKind {
     LeaderSilent,
     /// Its state machine makes no progress.
     Stalled,
+    /// A task that the program has declared essential does not run.
+    EssentialTaskDown,
     /// It is a witness, and leads.
     WitnessLeads,
     /// It leads, and has committed none of its entries for three election timeouts.
@@ -113,6 +115,7 @@ impl ProblemKind {
                 | Self::NotAdmitted
                 | Self::CertificateExpired
                 | Self::NoLeader
+                | Self::EssentialTaskDown
                 | Self::CatchingUp
         )
     }
@@ -174,7 +177,7 @@ impl ProblemKind {
             Self::CommitStalled => "commit",
             Self::Conflict => "history",
             Self::VoterUnconnected => "peers",
-            Self::TaskFailed => "tasks",
+            Self::EssentialTaskDown | Self::TaskFailed => "tasks",
         }
     }
 }

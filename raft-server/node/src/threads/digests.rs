@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_core::ports::{DigestSink, StateDigest, StateMachine, StorageFailure};
 use raft_core::{Entry, LogId, LogIndex, Payload};
@@ -64,14 +65,19 @@ impl DigestSchedule {
         let began = std::time::Instant::now();
         let digest = machine.state_digest()?;
         if self.adapts {
-            // With powers of two, members of different speeds still have indexes in common.
-            let factor =
-                began.elapsed().as_millis().div_ceil(TIME_PER_INTERVAL_MS).next_power_of_two();
-            self.interval = NonZeroU64::new(DIGEST_INTERVAL.get() << factor.ilog2().min(10));
+            self.interval =
+                Some(longer_digest_interval(began.elapsed()).unwrap_or(DIGEST_INTERVAL));
         }
         self.interval = self.interval.filter(|_| digest.is_some());
         Ok(digest)
     }
+}
+
+/// The interval for digests that take this long, unless the default one permits that.
+pub(crate) fn longer_digest_interval(time: Duration) -> Option<NonZeroU64> {
+    // With powers of two, members of different speeds still have indexes in common.
+    let factor = time.as_millis().div_ceil(TIME_PER_INTERVAL_MS).next_power_of_two();
+    NonZeroU64::new(DIGEST_INTERVAL.get() << factor.ilog2().min(10)).filter(|_| factor > 1)
 }
 
 /// Passes the digests that the state machine computes on another thread to the driver.

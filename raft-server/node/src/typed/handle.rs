@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -179,10 +180,14 @@ impl<M: RequestTypes> TypedHandle<M> {
         consistency: Consistency,
     ) -> Result<Bytes, ReadError> {
         let (node, time_max) = (&self.node, self.time_max);
-        match &self.readers {
-            Some(readers) => readers.read(node, query, consistency, time_max).await,
-            None => node.read_within(query, consistency, time_max).await.map(|read| read.output),
+        let answer = match &self.readers {
+            Some(readers) => readers.read(node, query, consistency, time_max).await?,
+            None => node.read_within(query, consistency, time_max).await?.output,
+        };
+        if let Some(view) = &node.shared().managed {
+            view.queries.fetch_add(1, Ordering::Relaxed);
         }
+        Ok(answer)
     }
 
     async fn propose_for(

@@ -1,5 +1,6 @@
 //! A typed state machine whose state is a value in memory.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,16 +14,23 @@ use serde::de::DeserializeOwned;
 use super::digest::{of_unordered_bytes, of_value};
 use super::machine::TypedMachine;
 use crate::encoding::{decode, encode};
+use crate::panic_message::panic_message;
 use crate::state_version::readable;
 
 /// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
 /// the latest snapshot and the log restore the rest. Members that begin with different states
 /// [report that](crate::NodeHandle::divergences), unless their encodings differ only in the order of the bytes.
 ///
-/// A snapshot is the version and the encoded state. No command is applied while the state is encoded and
-/// checked, which takes memory for two further copies of it.
+/// A snapshot is the version and the encoded state. The state is encoded and checked, which takes memory for two further
+/// copies of it. No command is applied meanwhile, unless the machine makes a [quick copy](TypedMachine::quick_copy).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct InMemory<M>(pub M);
+
+/// A copy of a state that is encoded at the first read, on the thread of the reader.
+struct EncodedLater<M> {
+    state: Option<M>,
+    encoded: Result<Bytes, StorageFailure>,
+}
 
 impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -78,10 +86,10 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        let captured = encode(&(M::STATE_VERSION, &self.0)).map_err(StorageFailure::of)?;
-        // The snapshot replaces the log. Some types are encoded without an error, and cannot be decoded.
-        state_in::<M>(&captured)?;
-        Ok(Box::new(captured))
+        Ok(match self.0.quick_copy() {
+            Some(copy) => Box::new(EncodedLater { state: Some(copy), encoded: Ok(Bytes::new()) }),
+            None => Box::new(captured(&self.0)?),
+        })
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -96,6 +104,29 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
         self.0 = state_in(&source.read_to_end(usize::MAX)?)?;
         Ok(())
     }
+}
+
+impl<M: TypedMachine + Serialize + DeserializeOwned> SnapshotSource for EncodedLater<M> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
+        if let Some(state) = self.state.take() {
+            // The copy is not the state that commands change, so the node can go on.
+            self.encoded =
+                catch_unwind(AssertUnwindSafe(|| captured(&state))).unwrap_or_else(|panic| {
+                    let message = panic_message(&*panic);
+                    Err(StorageFailure::of(format!("encoding the state has panicked: {message}")))
+                });
+        }
+        self.encoded.as_mut().map_err(|failure| failure.clone())?.read(buffer)
+    }
+}
+
+fn captured<M: TypedMachine + Serialize + DeserializeOwned>(
+    state: &M,
+) -> Result<Bytes, StorageFailure> {
+    let captured = encode(&(M::STATE_VERSION, state)).map_err(StorageFailure::of)?;
+    // The snapshot replaces the log. Some types are encoded without an error, and cannot be decoded.
+    state_in::<M>(&captured)?;
+    Ok(captured)
 }
 
 pub(super) fn version_check<M: TypedMachine>() -> StateCheck {

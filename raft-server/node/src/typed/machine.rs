@@ -49,6 +49,13 @@ pub trait TypedMachine: Sized + Send + 'static {
         None
     }
 
+    /// A copy of the state that later commands do not change, if that takes no time, as with a persistent map:
+    /// `Some(self.clone())`. Another thread then encodes the copy for a snapshot or a backup, while commands go on. A
+    /// [managed](super::Managed) machine also computes its digests from such copies. The default is `None`.
+    fn quick_copy(&self) -> Option<Self> {
+        None
+    }
+
     /// The state in a snapshot of an earlier version: [`decode`](super::decode) the earlier type, and convert it.
     #[must_use]
     fn migrate(version: u32, state: &[u8]) -> Option<Self> {

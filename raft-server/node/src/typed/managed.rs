@@ -10,11 +10,13 @@ use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
+    ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
+    StorageFailure,
 };
 use raft_core::{ClusterId, LogId, LogIndex, Membership};
 
 use super::digest::{mixed, of_unordered_bytes};
+use super::digest_thread::DigestThread;
 use super::versioned::Versioned;
 use crate::builder::NodeBuilder;
 use crate::encoding::decode;
@@ -53,6 +55,7 @@ pub struct Managed<M> {
     unrecorded_bytes: u64,
     /// A digest of the outputs after an index, for a machine without a digest of its own.
     outputs: (LogIndex, u64),
+    digests: DigestThread,
 }
 
 /// An encoded record: the format, the version of the state, the cluster, the skipped entries, and the record.
@@ -94,6 +97,7 @@ impl<M: Versioned> Managed<M> {
             engine_index,
             unrecorded_bytes: 0,
             outputs,
+            digests: DigestThread::default(),
         }
     }
 
@@ -196,6 +200,16 @@ impl<M: Versioned> Managed<M> {
         file.replace(self.machine.durable_applied()?.min(self.flushed), &joined(&empty, &[]))
     }
 
+    /// The digest of the machine, unless another thread computes it. That replaces the digest of the outputs when it ends.
+    fn own_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let has_threads = self.view.state().has_threads && self.digests.sink.is_some();
+        let Some(copy) = has_threads.then(|| self.machine.quick_copy()).flatten() else {
+            return self.machine.state_digest();
+        };
+        self.digests.begin(self.flushed, copy);
+        Ok(None)
+    }
+
     fn file_index(&self) -> Option<LogIndex> {
         self.file.as_ref()?.index
     }
@@ -280,6 +294,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
         id: LogId,
         membership: &Membership,
     ) -> Result<(), StorageFailure> {
+        self.digests.membership = id.index;
         if id.index > self.engine_index {
             self.machine.apply_membership(id, membership)?;
         }
@@ -312,9 +327,12 @@ impl<M: Versioned> StateMachine for Managed<M> {
         let next = (self.flushed.max(self.engine_index), 0);
         let (since, value) = std::mem::replace(&mut self.outputs, next);
         let version = OF_OUTPUTS.start + (crc32c::crc32c(&since.get().to_be_bytes()) >> 2);
-        let own =
-            if self.flushed < self.engine_index { None } else { self.machine.state_digest()? };
+        let own = if self.flushed < self.engine_index { None } else { self.own_digest()? };
         Ok(own.or(Some(StateDigest { version, value })))
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.digests.sink = Some(sink);
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

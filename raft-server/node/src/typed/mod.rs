@@ -17,6 +17,7 @@
 mod asynchronous;
 mod capture;
 mod digest;
+mod digest_thread;
 mod disk_machine;
 mod handle;
 mod in_memory;

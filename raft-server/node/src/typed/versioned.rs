@@ -42,11 +42,20 @@ pub trait Versioned: StateMachine {
     fn upgrade(&mut self, _id: LogId) -> Result<(), ApplyError> {
         Ok(())
     }
+
+    /// A [quick copy](TypedMachine::quick_copy) of the state, whose digest another thread computes. The default is `None`.
+    fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
+        None
+    }
 }
 
 impl<M: TypedMachine + Serialize + DeserializeOwned> Versioned for InMemory<M> {
     type Requests = M;
     const VERSION_MAX: u32 = M::STATE_VERSION;
+
+    fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
+        Some(Box::new(Self(self.0.quick_copy()?)))
+    }
 }
 
 /// Two versions of a state machine in memory, for a rolling upgrade of a [`Managed`](super::Managed) one.
@@ -115,6 +124,13 @@ where
     fn upgrade(&mut self, _id: LogId) -> Result<(), ApplyError> {
         self.new = self.new.take().or_else(|| Some(InMemory(self.old.take()?.0.into())));
         Ok(())
+    }
+
+    fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
+        match &self.old {
+            Some(old) => old.quick_copy(),
+            None => self.new.as_ref()?.quick_copy(),
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use super::log::{LogOutputs, LogSettings};
 use super::log_store::LogStoreKind;
 use super::member::Member;
 use super::memory::MemoryBudget;
+use super::program_table::ProgramTable;
 use super::requests::RequestSettings;
 
 /// The configuration of one node. It follows all rules.
@@ -39,6 +40,8 @@ pub struct Config {
     pub is_forced: bool,
     /// Whether the node exits when a member has forced a new cluster without it, as with etcd's flags.
     pub exits_if_left_behind: bool,
+    /// The settings of the program, if the file has any.
+    pub(crate) program_table: Option<ProgramTable>,
     /// Whether the node begins no history.
     pub(crate) allows_rollback: bool,
     /// Names the installation.

@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use raft_server_protocol::settings::nearest;
-use toml::de::{DeTable, DeValue};
+use serde::Deserialize;
+use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::member::MEMBER_KEYS;
+use super::program_table::ProgramTable;
 use super::role::ROLE_KEYS;
 use super::saved_text;
 use super::settings::{KEYS, Settings};
@@ -60,19 +62,26 @@ fn hint(key: &str, nearest: &Option<&'static str>, valid: &[&str]) -> String {
 
 /// Reads a file. Paths in it are relative to its directory.
 pub fn read(path: &Path) -> Result<Settings, FileError> {
+    Ok(read_whole(path)?.0)
+}
+
+/// As [`read`], with the table of the program.
+pub(super) fn read_whole(path: &Path) -> Result<(Settings, Option<ProgramTable>), FileError> {
     let text = saved_text::read(path)
         .map_err(|source| FileError::Read { path: path.to_owned(), source })?;
-    let settings = parse(path, &text)?;
-    Ok(settings.relative_to(path.parent().unwrap_or_else(|| Path::new(""))))
+    let (settings, of_program) = parse_whole(path, &text)?;
+    Ok((settings.relative_to(path.parent().unwrap_or_else(|| Path::new(""))), of_program))
 }
 
 /// Reads the text of a file. `path` is for messages.
-pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
-    let malformed = |error: toml::de::Error| FileError::Malformed {
-        path: path.to_owned(),
-        detail: format!("{error}{}", quoting_hint(text, &error).unwrap_or_default()),
-    };
-    let table = DeTable::parse(text).map_err(malformed)?;
+pub fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
+    Ok(parse_whole(path, text)?.0)
+}
+
+fn parse_whole(path: &Path, text: &str) -> Result<(Settings, Option<ProgramTable>), FileError> {
+    let malformed = |error| malformed(path, text, error);
+    let mut table = DeTable::parse(text).map_err(malformed)?;
+    let of_program = ProgramTable::take(path, text, table.get_mut());
     check_keys(path, text, table.get_ref(), KEYS)?;
     for (name, valid) in [("members", &MEMBER_KEYS[..]), ("roles", &ROLE_KEYS[..])] {
         let list = table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
@@ -83,7 +92,15 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
             }
         }
     }
-    toml::from_str(text).map_err(malformed)
+    let settings = Settings::deserialize(Deserializer::from(table)).map_err(malformed)?;
+    Ok((settings, of_program))
+}
+
+/// An error with its line.
+pub(super) fn malformed(path: &Path, text: &str, mut error: toml::de::Error) -> FileError {
+    error.set_input(Some(text));
+    let detail = format!("{error}{}", quoting_hint(text, &error).unwrap_or_default());
+    FileError::Malformed { path: path.to_owned(), detail }
 }
 
 /// The parser takes `files` for a misspelt `false`, and an address for a number with too many points.
@@ -99,7 +116,7 @@ fn quoting_hint(text: &str, error: &toml::de::Error) -> Option<String> {
 }
 
 /// Refuses the first key, in the order of the file, that is not among the valid ones.
-fn check_keys(
+pub(super) fn check_keys(
     path: &Path,
     text: &str,
     table: &DeTable<'_>,

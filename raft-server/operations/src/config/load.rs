@@ -34,19 +34,21 @@ pub fn load(above: Settings, path: Option<&Path>) -> Result<(Config, Vec<Warning
     rules::check(above.or(file)).map_err(ConfigError::Invalid)
 }
 
-/// As [`load`], and refuses the settings of the other kind of program.
+/// As [`load`]. It refuses the settings of the other kind of program, and keeps those of a
+/// [service](crate::Service::settings).
 pub fn load_for(
     kind: ProgramKind,
     above: Settings,
     path: Option<&Path>,
 ) -> Result<(Config, Vec<Warning>), ConfigError> {
-    let mut settings = above.or(path.map(file::read).transpose()?.unwrap_or_default());
+    let (of_file, program_table) = path.map(file::read_whole).transpose()?.unwrap_or_default();
+    let mut settings = above.or(of_file);
     let refused = |detail| FileError::Malformed {
         path: path.unwrap_or_else(|| Path::new("the flags")).to_owned(),
         detail,
     };
     kind.adapt(&mut settings).map_err(refused)?;
-    load(settings, None)
+    load(settings, None).map(|(config, warnings)| (Config { program_table, ..config }, warnings))
 }
 
 /// The rules for peers and the files of the certificate, for a node whose other settings are not known yet.

@@ -1,12 +1,7 @@
 //! The settings that only one kind of program has.
 
 use super::log_store::LogStoreKind;
-use super::settings::Settings;
-
-/// What the keys of the key-value server begin with.
-const OF_KEY_VALUE: &str = "auth_token auto_compaction_ client_ corruption_check_ etcd_ limit_disk_reads limit_event_bytes \
-    limit_keep_alives limit_leases limit_watches listen_etcd listen_https log_etcd_fields log_store peer_ quota_bytes \
-    slow_request_time trace_";
+use super::settings::{OF_ONE_KIND, Settings};
 
 /// The state machine of a program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -22,7 +17,7 @@ impl ProgramKind {
     /// Whether the program has this setting.
     #[must_use]
     pub fn has(self, key: &str) -> bool {
-        self == Self::KeyValue || !OF_KEY_VALUE.split(' ').any(|start| key.starts_with(start))
+        OF_ONE_KIND.iter().all(|&(known, kind)| known != key || kind == self)
     }
 
     /// Fills in the defaults of this kind, or names what is set for the other kind.

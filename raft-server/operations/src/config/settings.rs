@@ -29,17 +29,18 @@ use super::log_store::LogStoreKind;
 use super::member::Members;
 use super::memory::MemoryBudget;
 use super::peer_identity::PeerIdentityKind;
+use super::program_kind::ProgramKind;
 use super::quantity::{Size, Span};
 use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
 
-/// Declares the settings. A key `a_b` is also the flag `--a-b`.
+/// Declares the settings. A key `a_b` is also the flag `--a-b`. Only the key-value server has one that is `for KeyValue`.
 macro_rules! settings {
     ($($group:literal {
         $(
             $(#[doc = $meaning:literal])+
             $(#[arg($($argument:tt)*)])?
-            $key:ident: $type:ty, $variable:literal, $kind:ident, $default:expr, $range:expr;
+            $key:ident $(for $program:ident)?: $type:ty, $variable:literal, $kind:ident, $default:expr, $range:expr;
         )+
     })+) => {
         /// The settings of one source: the file, the environment or the command line. Nothing is
@@ -63,6 +64,10 @@ macro_rules! settings {
 
         /// Every key of the configuration file.
         pub(super) const KEYS: &[&str] = &[$($(stringify!($key)),+),+];
+
+        /// The keys that only one kind of program has.
+        pub(super) const OF_ONE_KIND: &[(&str, ProgramKind)] =
+            &[$($($((stringify!($key), ProgramKind::$program),)?)+)+];
 
         /// The documentation of every setting, in groups.
         pub(super) fn groups() -> Vec<Group> {
@@ -170,35 +175,35 @@ settings! {
         listen_http: List, "RAFT_SERVER_LISTEN_HTTP", List, value("off"), "addresses (IP:PORT), or `off`";
         /// The addresses that serve the pages of `listen_http` with TLS. They use the certificate and the CAs of the etcd
         /// port. With `etcd_security = "mutual-tls"`, every client needs a certificate, including probes.
-        listen_https: List, "RAFT_SERVER_LISTEN_HTTPS", List, value("off"), "addresses (IP:PORT), or `off`; needs the etcd port";
+        listen_https for KeyValue: List, "RAFT_SERVER_LISTEN_HTTPS", List, value("off"), "addresses (IP:PORT), or `off`; needs the etcd port";
         /// Make `/readyz` run all of etcd's checks. A learner is then not ready, and `/readyz` on the HTTP port
         /// performs a linearizable read.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         strict_readiness: bool, "RAFT_SERVER_STRICT_READINESS", Boolean, value(bool::default()), "-";
         /// The address to listen on for etcd clients (TCP), or `off`. Enabling this port upgrades the store's format
         /// once all members support the new format. The upgrade cannot be undone.
-        listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
+        listen_etcd for KeyValue: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
         /// The URLs to listen on for etcd clients, as an alternative to `listen_etcd`. The host must be an IP address
         /// or `localhost`; `0.0.0.0` also listens on IPv6. Everything after `unix://` or `unixs://` is the path of a
         /// Unix socket. Only `https` and `unixs` URLs use TLS, and `etcd_security` applies only to them. An address
         /// that is listed with and without TLS serves both kinds of client, and those without TLS need no certificate.
-        etcd_listen_urls: List, "RAFT_SERVER_ETCD_LISTEN_URLS", Urls, text("none"),
+        etcd_listen_urls for KeyValue: List, "RAFT_SERVER_ETCD_LISTEN_URLS", Urls, text("none"),
             "URLs with `http`, `https`, `unix` or `unixs`";
         /// How the etcd port is secured. `mutual-tls`: every client needs a certificate (mTLS). `tls`: clients may also
         /// connect without a certificate, and log in with a password. `plain`: no encryption.
-        etcd_security: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
+        etcd_security for KeyValue: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
             "`mutual-tls`, `tls` or `plain`";
         /// The client URLs that this node advertises in etcd's member list. With TLS, the node's certificate must be
         /// valid for the host of each URL.
-        etcd_url: List, "RAFT_SERVER_ETCD_URL", Urls,
+        etcd_url for KeyValue: List, "RAFT_SERVER_ETCD_URL", Urls,
             text("`listen_etcd`; a wildcard host is replaced by the host of this member's client address"),
             "`http://HOST:PORT`, `https://HOST:PORT`, `unix://PATH` or `unixs://PATH`";
         /// The peer URLs that this node advertises in etcd's member list. These URLs are used until the member list
         /// stores URLs for this node's peer address. `etcdctl member update` changes the stored URLs.
-        etcd_peer_url: List, "RAFT_SERVER_ETCD_PEER_URL", Urls, text("`https://` followed by this member's peer address"),
+        etcd_peer_url for KeyValue: List, "RAFT_SERVER_ETCD_PEER_URL", Urls, text("`https://` followed by this member's peer address"),
             "`http://HOST:PORT` or `https://HOST:PORT`; one URL must match the peer address";
         /// This node's name in etcd's member list.
-        etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` followed by the node id"), "-";
+        etcd_name for KeyValue: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` followed by the node id"), "-";
     }
     "Certificates" {
         /// The CA certificates that node certificates must chain to (PEM). Unless `tls_client_ca` is set, they also
@@ -218,59 +223,59 @@ settings! {
         /// `raft://` URI with the cluster id and the node id. `address`: as in etcd, the certificate must come from a
         /// CA in `tls_ca` and be valid for the peer's host. `none`: peers are not authenticated, and `tls_ca`,
         /// `tls_certificate` and `tls_key` are optional.
-        peer_identity: PeerIdentityKind, "RAFT_SERVER_PEER_IDENTITY", Security, value("uri"),
+        peer_identity for KeyValue: PeerIdentityKind, "RAFT_SERVER_PEER_IDENTITY", Security, value("uri"),
             "`uri`, `address` or `none`";
         /// With `peer_identity = "address"`, a peer's certificate must have one of these common names.
-        peer_allowed_cn: List, "RAFT_SERVER_PEER_ALLOWED_CN", Names, text("any name"),
+        peer_allowed_cn for KeyValue: List, "RAFT_SERVER_PEER_ALLOWED_CN", Names, text("any name"),
             "not together with `peer_allowed_hostname`";
         /// With `peer_identity = "address"`, a peer's certificate must be valid for one of these host names or IP
         /// addresses.
-        peer_allowed_hostname: List, "RAFT_SERVER_PEER_ALLOWED_HOSTNAME", Names, text("any host"), "-";
+        peer_allowed_hostname for KeyValue: List, "RAFT_SERVER_PEER_ALLOWED_HOSTNAME", Names, text("any host"), "-";
         /// With `peer_identity = "address"`, a peer must connect from an IP address that its certificate lists, or that
         /// a host name in its certificate resolves to. Turn this off if there is NAT between the nodes.
-        peer_check_source: bool, "RAFT_SERVER_PEER_CHECK_SOURCE", Boolean, value(true), "-";
+        peer_check_source for KeyValue: bool, "RAFT_SERVER_PEER_CHECK_SOURCE", Boolean, value(true), "-";
     }
     "TLS for etcd clients" {
         /// The certificate chain that the etcd port presents to clients (PEM). If this is set, the etcd port uses only
         /// the `etcd_tls_` files, and none of the node's `tls_` files.
-        etcd_tls_certificate: PathBuf, "RAFT_SERVER_ETCD_TLS_CERTIFICATE", File, text("`tls_certificate`"), "-";
+        etcd_tls_certificate for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CERTIFICATE", File, text("`tls_certificate`"), "-";
         /// The private key for `etcd_tls_certificate` (PEM).
-        etcd_tls_key: PathBuf, "RAFT_SERVER_ETCD_TLS_KEY", File, text("`tls_key`"), "-";
+        etcd_tls_key for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_KEY", File, text("`tls_key`"), "-";
         /// The CA certificates that verify etcd clients (PEM). If the port has no CA, clients are not asked for a
         /// certificate.
-        etcd_tls_ca: PathBuf, "RAFT_SERVER_ETCD_TLS_CA", File,
+        etcd_tls_ca for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CA", File,
             text("none if `etcd_tls_certificate` is set; otherwise `tls_client_ca` or `tls_ca`"), "-";
         /// The revocation lists for the CAs in `etcd_tls_ca` (PEM), or a single list in DER.
-        etcd_tls_crl: PathBuf, "RAFT_SERVER_ETCD_TLS_CRL", File,
+        etcd_tls_crl for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CRL", File,
             text("none if `etcd_tls_certificate` is set; otherwise `tls_crl`"), "-";
         /// Which part of an etcd client's certificate names the client. `uri`: the `raft://` URI, which the certificate
         /// must have. `common-name`: the common name, as with etcd's `--client-cert-auth`. `none`: certificates name no
         /// user, so users must log in with a password.
-        client_identity: ClientIdentity, "RAFT_SERVER_CLIENT_IDENTITY", Security, value("uri"),
+        client_identity for KeyValue: ClientIdentity, "RAFT_SERVER_CLIENT_IDENTITY", Security, value("uri"),
             "`uri`, `common-name` or `none`";
         /// An etcd client's certificate must be valid for one of these host names or IP addresses.
-        client_allowed_hostname: List, "RAFT_SERVER_CLIENT_ALLOWED_HOSTNAME", Names, text("any host"),
+        client_allowed_hostname for KeyValue: List, "RAFT_SERVER_CLIENT_ALLOWED_HOSTNAME", Names, text("any host"),
             "needs `mutual-tls`";
         /// The minimum TLS version for etcd clients.
-        etcd_tls_version_min: String, "RAFT_SERVER_ETCD_TLS_VERSION_MIN", Name, value("TLS1.2"),
+        etcd_tls_version_min for KeyValue: String, "RAFT_SERVER_ETCD_TLS_VERSION_MIN", Name, value("TLS1.2"),
             "`TLS1.2` or `TLS1.3`";
         /// The maximum TLS version for etcd clients.
-        etcd_tls_version_max: String, "RAFT_SERVER_ETCD_TLS_VERSION_MAX", Name, value("TLS1.3"),
+        etcd_tls_version_max for KeyValue: String, "RAFT_SERVER_ETCD_TLS_VERSION_MAX", Name, value("TLS1.3"),
             "`TLS1.2` or `TLS1.3`";
         /// The cipher suites for etcd clients, by their Go names. TLS 1.3 suites are restricted only if you list at
         /// least one TLS 1.3 suite. Suites without ECDHE, and suites with CBC or RC4, are skipped with a warning.
-        etcd_cipher_suites: List, "RAFT_SERVER_ETCD_CIPHER_SUITES", Names, text("all supported suites"),
+        etcd_cipher_suites for KeyValue: List, "RAFT_SERVER_ETCD_CIPHER_SUITES", Names, text("all supported suites"),
             "names such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`";
     }
     "Authentication and roles" {
         /// Accept passwords and tokens without TLS from any address, not only from this machine. Anyone who can read
         /// the network traffic can then steal them.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-        etcd_plain_passwords: bool, "RAFT_SERVER_ETCD_PLAIN_PASSWORDS", Boolean, value(bool::default()), "-";
+        etcd_plain_passwords for KeyValue: bool, "RAFT_SERVER_ETCD_PLAIN_PASSWORDS", Boolean, value(bool::default()), "-";
         /// The kind of token that a login returns. `simple`: a random token, which a member forgets when it restarts;
         /// the `ttl` option overrides `etcd_token_idle_time`. `jwt`: a signed token, which every member that has the
         /// key accepts until `ttl` has passed (5m by default).
-        auth_token: String, "RAFT_SERVER_AUTH_TOKEN", Name, value("simple"),
+        auth_token for KeyValue: String, "RAFT_SERVER_AUTH_TOKEN", Name, value("simple"),
             "`simple[,ttl=TIME]` or `jwt,sign-method=METHOD,priv-key=FILE[,pub-key=FILE][,ttl=TIME]`";
         /// Role-based access control for client certificates. Without roles, every certificate from the cluster's CA
         /// has full access. With roles, a certificate has the permissions of all roles that list its name. Each role is
@@ -373,7 +378,7 @@ settings! {
         /// The storage engine for the Raft log in a new data directory. `files` has lower write amplification and fsync
         /// latency than `rocksdb`, but reads the whole log at startup. An existing log keeps its engine; to switch,
         /// replace the members one at a time. With etcd's flags, the default is `files`.
-        log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
+        log_store for KeyValue: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
         /// The free space to keep on the data directory's disk. With less free space, a node leads only if no other
         /// voter is healthier, and then refuses writes. Reads, deletions, compactions and elections continue. Below a
@@ -386,27 +391,27 @@ settings! {
         /// check, each member reads its whole store at up to 64 MiB per second. A member that differs from the majority
         /// gets the CORRUPT alarm and stops serving. The leader's value applies, and is raised to at least 64 seconds
         /// per GiB of store. The check needs the etcd port.
-        corruption_check_interval: Span, "RAFT_SERVER_CORRUPTION_CHECK_INTERVAL", Duration, value("0s"), "-";
+        corruption_check_interval for KeyValue: Span, "RAFT_SERVER_CORRUPTION_CHECK_INTERVAL", Duration, value("0s"), "-";
         /// Run a corruption check when this member starts, and wait for the result before serving clients. The member
         /// waits at most 5 seconds plus two election timeouts, or three election timeouts if there is no leader. It
         /// does not wait at all if its store is too large to read in that time.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-        corruption_check_at_start: bool, "RAFT_SERVER_CORRUPTION_CHECK_AT_START", Boolean, value(false), "-";
+        corruption_check_at_start for KeyValue: bool, "RAFT_SERVER_CORRUPTION_CHECK_AT_START", Boolean, value(false), "-";
     }
     "Key history and quota" {
         /// How `auto_compaction_retention` is measured. `periodic`: the retention is a time, and the leader compacts
         /// once per retention period, but at least every hour. `revision`: the retention is a number of revisions, and
         /// the leader compacts every five minutes.
-        auto_compaction_mode: CompactionMode, "RAFT_SERVER_AUTO_COMPACTION_MODE", CompactionMode,
+        auto_compaction_mode for KeyValue: CompactionMode, "RAFT_SERVER_AUTO_COMPACTION_MODE", CompactionMode,
             value("periodic"), "`periodic`, `revision`";
         /// How much key history automatic compaction keeps. Give a duration such as `30m`, or a plain number, which
         /// counts hours or revisions depending on `auto_compaction_mode`. 0 keeps all history. The leader's value
         /// applies, unless `auto_compaction_period` or `auto_compaction_revisions` is set cluster-wide.
-        auto_compaction_retention: CompactionRetention, "RAFT_SERVER_AUTO_COMPACTION_RETENTION", Retention,
+        auto_compaction_retention for KeyValue: CompactionRetention, "RAFT_SERVER_AUTO_COMPACTION_RETENTION", Retention,
             value(0), "0 or more";
         /// The store size at which this node raises the `NOSPACE` alarm. The cluster then refuses writes until you
         /// disarm the alarm. 0 disables the quota.
-        quota_bytes: Size, "RAFT_SERVER_QUOTA_BYTES", Bytes,
+        quota_bytes for KeyValue: Size, "RAFT_SERVER_QUOTA_BYTES", Bytes,
             value(Size(0)), "0 or more; a quota needs the etcd port";
     }
     "Log compaction and snapshots" {
@@ -455,43 +460,43 @@ settings! {
         /// The maximum size of a write request to this node's etcd port. Use the same value on every node: a value
         /// above 2 MiB raises the default of `limit_command_bytes`, and every write must also fit the leader's
         /// `limit_command_bytes`. Native clients cannot read values of 8 MiB or more.
-        etcd_request_bytes_max: Size, "RAFT_SERVER_ETCD_REQUEST_BYTES_MAX", Bytes,
+        etcd_request_bytes_max for KeyValue: Size, "RAFT_SERVER_ETCD_REQUEST_BYTES_MAX", Bytes,
             value(Size(ServiceOptions::default().request_bytes_max as u64)),
             format!("1 to {}, and less than `limit_command_bytes`", Size(ETCD_REQUEST_BYTES_MAX));
         /// The maximum number of comparisons, and of operations in each branch, in a transaction sent to this node's
         /// etcd port.
-        etcd_txn_operations_max: usize, "RAFT_SERVER_ETCD_TXN_OPERATIONS_MAX", Number,
+        etcd_txn_operations_max for KeyValue: usize, "RAFT_SERVER_ETCD_TXN_OPERATIONS_MAX", Number,
             value(ServiceOptions::default().txn_operations_max), format!("1 to {ETCD_TXN_OPERATIONS_MAX}");
         /// The maximum number of concurrent streams on one HTTP/2 connection to the etcd port. The client holds further
         /// calls back until a stream ends.
-        etcd_streams_max: u32, "RAFT_SERVER_ETCD_STREAMS_MAX", Number, value(STREAMS_MAX_DEFAULT),
+        etcd_streams_max for KeyValue: u32, "RAFT_SERVER_ETCD_STREAMS_MAX", Number, value(STREAMS_MAX_DEFAULT),
             format!("1 to {ETCD_STREAMS_MAX}");
         /// The maximum number of concurrent disk reads for single keys. Range reads have a separate limit of the same
         /// size.
-        limit_disk_reads: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
+        limit_disk_reads for KeyValue: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
             text("two per core, at least 4 and at most 64"), "1 or more";
     }
     "Watches, leases and tokens" {
         /// The time between progress notifications on an idle watch that has requested them.
-        etcd_progress_interval: Span, "RAFT_SERVER_ETCD_PROGRESS_INTERVAL", Duration,
+        etcd_progress_interval for KeyValue: Span, "RAFT_SERVER_ETCD_PROGRESS_INTERVAL", Duration,
             value(Span(ServiceOptions::default().progress_interval)), "above 0";
         /// How long a simple token stays valid on this node after its last use, in whole seconds.
-        etcd_token_idle_time: Span, "RAFT_SERVER_ETCD_TOKEN_IDLE_TIME", Duration,
+        etcd_token_idle_time for KeyValue: Span, "RAFT_SERVER_ETCD_TOKEN_IDLE_TIME", Duration,
             value(Span(ServiceOptions::default().token_idle_time_max)), "above 0";
         /// The maximum number of watches that one client identity may have on this node. A client's identity is its
         /// user; without a user, the name in its certificate; and without a certificate, its IP address.
-        limit_watches: usize, "RAFT_SERVER_LIMIT_WATCHES", Number,
+        limit_watches for KeyValue: usize, "RAFT_SERVER_LIMIT_WATCHES", Number,
             value(ServiceLimits::default().watches_max), "1 or more";
         /// The memory for watch events that are waiting to be sent to one client identity. Above this limit, the
         /// client's watches catch up from the store, and lose no events.
-        limit_event_bytes: Size, "RAFT_SERVER_LIMIT_EVENT_BYTES", Bytes,
+        limit_event_bytes for KeyValue: Size, "RAFT_SERVER_LIMIT_EVENT_BYTES", Bytes,
             value(Size(ServiceLimits::default().event_bytes_max as u64)), "1 or more";
         /// The maximum number of leases that one client identity may own in the cluster.
-        limit_leases: usize, "RAFT_SERVER_LIMIT_LEASES", Number,
+        limit_leases for KeyValue: usize, "RAFT_SERVER_LIMIT_LEASES", Number,
             value(ServiceLimits::default().leases_max), "1 or more";
         /// The maximum number of keep-alives that this node processes concurrently for one client identity. Above this
         /// limit, the node processes one keep-alive at a time on each stream.
-        limit_keep_alives: usize, "RAFT_SERVER_LIMIT_KEEP_ALIVES", Number,
+        limit_keep_alives for KeyValue: usize, "RAFT_SERVER_LIMIT_KEEP_ALIVES", Number,
             value(ServiceLimits::default().keep_alives_max), "1 or more";
     }
     "Logging" {
@@ -507,7 +512,7 @@ settings! {
         log_rotation_age: Span, "RAFT_SERVER_LOG_ROTATION_AGE", Duration, text("no limit"), "0 or more";
         /// Add etcd's fields `ts`, `caller` and `msg` to each JSON log line.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-        log_etcd_fields: bool, "RAFT_SERVER_LOG_ETCD_FIELDS", Boolean, value(false), "-";
+        log_etcd_fields for KeyValue: bool, "RAFT_SERVER_LOG_ETCD_FIELDS", Boolean, value(false), "-";
         /// The format of the log lines.
         log_format: LogFormat, "RAFT_SERVER_LOG_FORMAT", LogFormat, value("text"),
             "`text` or `json`";
@@ -516,7 +521,7 @@ settings! {
             "`error`, `warn`, `info`, `debug`, `trace`, or a list";
         /// Log each read or write that takes at least this long, with the time spent in each stage. The node logs at
         /// most one such line per second. 0 disables these lines.
-        slow_request_time: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
+        slow_request_time for KeyValue: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
             value(Span(SLOW_REQUEST_TIME)), "0 or more";
     }
     "Flight recorder" {
@@ -532,10 +537,10 @@ settings! {
     "Tracing" {
         /// The OpenTelemetry collector that receives request traces (OTLP over HTTP, without TLS), or `off`. If the URL
         /// has no path, the node uses `/v1/traces`.
-        trace_endpoint: String, "RAFT_SERVER_TRACE_ENDPOINT", Url, value("off"),
+        trace_endpoint for KeyValue: String, "RAFT_SERVER_TRACE_ENDPOINT", Url, value("off"),
             "`http://HOST:PORT`, or `off`";
         /// Trace one request in N. Slow requests, and requests that the client is tracing, are always traced.
-        trace_one_in: u64, "RAFT_SERVER_TRACE_ONE_IN", Number, value(TRACE_ONE_IN),
+        trace_one_in for KeyValue: u64, "RAFT_SERVER_TRACE_ONE_IN", Number, value(TRACE_ONE_IN),
             "1 or more";
     }
     "Process" {

@@ -22,6 +22,11 @@ pub trait Observed: fmt::Debug + Send + Sync {
     /// Its metrics.
     fn metrics(&self) -> WriteMetrics;
 
+    /// The lines of the metrics that the program adds.
+    fn program_metrics(&self) -> BoxFuture<'_, String> {
+        Box::pin(async { String::new() })
+    }
+
     /// Its figures.
     fn figures(&self) -> MachineFigures;
 

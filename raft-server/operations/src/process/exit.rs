@@ -79,6 +79,17 @@ impl Failure {
         Self { code, message: error.to_string(), cause }
     }
 
+    /// A failure of a subcommand of your own, with a code of your own. The library uses none from 10 to 63. Zero becomes 1.
+    pub fn custom(code: u8, error: impl fmt::Display) -> Self {
+        Self::with_code(code.max(1), error, Cause::Other)
+    }
+
+    /// The same code with another message.
+    #[must_use]
+    pub fn with_message(&self, message: impl fmt::Display) -> Self {
+        Self { message: message.to_string(), ..*self }
+    }
+
     /// A failure with the messages of an error and of its sources.
     pub fn with_sources(exit: Exit, error: &dyn std::error::Error) -> Self {
         let mut message = error.to_string();

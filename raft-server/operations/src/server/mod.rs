@@ -19,6 +19,7 @@ mod run;
 mod snapshots;
 mod start;
 pub mod start_conditions;
+pub(crate) mod tasks;
 pub mod tcp_fallback;
 mod witness;
 

@@ -11,8 +11,10 @@ use raft_server_node::{NodeHandle, StopReason};
 use raft_server_port::probes::Check;
 use raft_transport_quic::MembersQuestion;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::failure::stop_failure;
+use super::tasks::Tasks;
 use super::{left_behind, membership_watch};
 use crate::data::node_record::NodeRecord;
 use crate::http::{Watched, probe};
@@ -38,6 +40,7 @@ pub struct Running {
     pub(super) http: Option<Http>,
     /// They watch the disk, the certificates and the addresses of the members.
     pub(crate) tasks: JoinSet<()>,
+    pub(crate) program_tasks: Tasks,
     /// The console does not own it.
     pub(crate) watched: Arc<OnceLock<Watched>>,
     /// How it asks whether a member has forced a new cluster without it; `None` if it goes on regardless.
@@ -111,26 +114,33 @@ impl Running {
         stop_failure(reason)
     }
 
-    /// Transfers the leadership, completes the requests of clients, flushes and stops.
+    /// Transfers the leadership, completes the requests of clients, lets the tasks of a service drain, flushes and stops.
     ///
     /// # Errors
     /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then.
     pub async fn shut_down(self) -> Result<(), Failure> {
-        let Self { node, closing, http, tasks, grace, .. } = self;
+        let Self { node, closing, http, tasks, mut program_tasks, grace, .. } = self;
         drop(tasks);
+        program_tasks.begin_shutdown();
+        let drained_by = Instant::now() + grace / 2;
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
             // The ports need the rest of the time. A transfer that has begun goes on.
-            if let Ok(Err(error)) = tokio::time::timeout(grace / 5, node.hand_over()).await {
+            if let Ok(Err(error)) = timeout(grace / 5, node.hand_over()).await {
                 tracing::warn!(target: TARGET, %error, "shutting down a leader; the others elect another one");
             }
             if let Some(close) = closing.0.and_then(|it| it.into_inner().ok()) {
                 close.await;
             }
+            if timeout_at(drained_by, program_tasks.drained()).await.is_err() {
+                tracing::warn!(target: TARGET, "a task has not returned in half of shutdown_grace, and is dropped");
+            }
             node.step_down().await;
+            // Only a task that blocks its thread takes time here.
+            let _ = timeout(grace / 20, program_tasks.end(&node)).await;
             node.shutdown().await;
         };
-        let outcome = tokio::time::timeout(grace, orderly).await;
+        let outcome = timeout(grace, orderly).await;
         drop(http);
         if outcome.is_err() {
             let message =
@@ -146,7 +156,7 @@ impl Running {
 async fn announce_if_serving(watched: Option<&Watched>) -> bool {
     let serves = probe::check(watched, Check::LinearizableRead, true).await.is_ok();
     let Some(watched) = watched.filter(|_| serves) else { return false };
-    let _ = tokio::time::timeout(PUBLISH_TIME_MAX, watched.services.until_published()).await;
+    let _ = timeout(PUBLISH_TIME_MAX, watched.services.until_published()).await;
     tracing::info!(target: TARGET, "ready to serve client requests");
     tracing::info!(target: TARGET, "serving client traffic");
     true

@@ -133,8 +133,10 @@ pub async fn start<M, P>(
         about: about(config, identity, (tls, port_certificate)),
     });
     let grace = config.shutdown_grace;
-    let closing = Default::default();
-    Ok((Running { node, client, closing, http, tasks, watched, question, grace }, ports))
+    let (closing, program_tasks) = Default::default();
+    let running =
+        Running { node, client, closing, http, tasks, program_tasks, watched, question, grace };
+    Ok((running, ports))
 }
 
 /// As [`start`], for a process that ends at a signal. Returns `None` if one arrives first.

@@ -2,6 +2,7 @@
 
 use raft_core::ReadableBytes;
 use raft_server_node::{NodeHandle, Problem, ProblemKind, TransferDirection, TransferProgress};
+use raft_server_protocol::program_name::PROGRAM;
 use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 
@@ -74,11 +75,13 @@ fn transfer_report(transfer: &TransferProgress) -> TransferReport {
     TransferReport { peer, sends, last_index, bytes, size_bytes }
 }
 
-/// The release of the library, and the latest version of a managed state machine: `0.1.3+v2`.
+/// The release of the library, the latest version of a managed state machine, and that which the program declares:
+/// `0.1.4+v2 (program 1.7.0)`. Clients of earlier releases read what precedes the `+`.
 #[must_use]
 pub fn release(node: &NodeHandle) -> String {
     let version = node.machine_versions().map(|(_, latest)| format!("+v{latest}"));
-    format!("{}{}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
+    let of_program = PROGRAM.version().map(|it| format!(" (program {it})")).unwrap_or_default();
+    format!("{}{}{of_program}", env!("CARGO_PKG_VERSION"), version.unwrap_or_default())
 }
 
 #[cfg(test)]

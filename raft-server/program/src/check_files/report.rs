@@ -12,10 +12,15 @@ use super::read::Files;
 use crate::product::Product;
 
 /// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
-pub(crate) fn run<P: Product>(paths: &[PathBuf], above: &Settings) -> Result<String, Failure> {
+pub(crate) fn run<P: Product>(
+    product: &P,
+    paths: &[PathBuf],
+    above: &Settings,
+) -> Result<String, Failure> {
     let mut findings = Findings::default();
     let files = Files::read::<P>(paths, above, &mut findings)?;
-
+    let invalid = files.nodes.iter().filter_map(|it| product.check_own_settings(&it.config).err());
+    findings.problems.extend(invalid.map(Failure::into_message));
     compare(&files, &mut findings);
     for warning in &findings.warnings {
         lines(format_args!("warning: {warning}"));

@@ -71,6 +71,9 @@ pub(crate) struct InitArgs {
     pub(super) authority: Option<PathBuf>,
     #[arg(skip)]
     pub(crate) is_typed: bool,
+    /// The defaults of the program's own settings.
+    #[arg(skip)]
+    pub(crate) own_settings: Option<&'static str>,
 }
 
 /// A node that is to join a cluster.

@@ -7,7 +7,7 @@ use raft_server_operations::certificates::{
     AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Certificate, Lists, REVOKED_FILE, pem,
 };
 use raft_server_operations::config;
-use raft_server_operations::config::{Config, Settings};
+use raft_server_operations::config::Config;
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::terminal::stderr::lines;
 use raft_transport_quic::tls::{PeerIdentity, PeerRules};
@@ -34,8 +34,8 @@ pub(super) fn add(node: &NewNode, like: &Path, args: &InitArgs) -> Result<(), Fa
     check_out(&directory).map_err(|reason| Failure::new(Exit::Failure, reason))?;
 
     let text = template.configuration((&member, &node.host), args.listen);
-    let settings: Settings =
-        toml::from_str(&text).map_err(|error| Failure::new(Exit::Config, error))?;
+    let settings = config::parse_file(&directory.join("node.toml"), &text)
+        .map_err(|error| Failure::new(Exit::Config, error))?;
     let (config, warnings) =
         config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
 

@@ -7,7 +7,7 @@ use raft_core::{ClusterId, MEMBERS_MAX};
 use raft_server_operations::certificates::{
     AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Host, REVOKED_FILE,
 };
-use raft_server_operations::config::{AUTO_COMPACTION_OF_NEW_CLUSTERS, Member};
+use raft_server_operations::config::{AUTO_COMPACTION_OF_NEW_CLUSTERS, Member, new_table};
 use raft_server_protocol::program_name::PROGRAM;
 
 use super::args::{Http, InitArgs};
@@ -134,6 +134,7 @@ impl InitArgs {
                 (host.with_port(self.peer_port.get()), host.with_port(self.client_port.get()));
             text += &member_table(&Member { id, peer, client });
         }
+        text.extend(self.own_settings.map(new_table));
         text
     }
 }

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use raft_server_client::{Error, Loss};
-use raft_server_operations::process::exit::{Cause, Failure};
+use raft_server_node::BoxError;
+use raft_server_operations::process::exit::{Cause, Exit, Failure};
 use raft_server_operations::terminal::printable::printable;
 use raft_server_protocol::program_name::PROGRAM;
 
@@ -45,7 +46,9 @@ pub enum VerbError {
     #[error("{0}")]
     Usage(String),
     #[error(transparent)]
-    Other(raft_server_node::BoxError),
+    Other(BoxError),
+    #[error(transparent)]
+    Decided(Failure),
     #[error("cannot read standard input: {0}")]
     Stdin(std::io::Error),
     #[error("{what} has more than {bytes_max} bytes, the most that is allowed: {remedy}")]
@@ -90,6 +93,31 @@ pub(super) fn failure_at(endpoint: &str, error: &Error) -> String {
 }
 
 impl VerbError {
+    /// The error of a subcommand of a service. The outermost error in it that has an exit code decides.
+    pub(crate) fn of_program(error: BoxError) -> Self {
+        let error = match error.downcast::<Error>() {
+            Ok(of_client) => return Self::Client(*of_client),
+            Err(other) => other,
+        };
+        let outermost: &(dyn std::error::Error + 'static) = &*error;
+        // An `io::Error` does not return the error within it as its source.
+        let mut chain = std::iter::successors(Some(outermost), |it| {
+            let within = it.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+            within.map(|it| it as _).or_else(|| it.source())
+        });
+        let text = Failure::with_sources(Exit::Failure, outermost).into_message();
+        let decided = chain.find_map(|it| match it.downcast_ref::<Error>() {
+            // A node may have written the reason: it gets no lines of its own.
+            Some(it) => Some(Failure::with_code(
+                code_of_client(it),
+                printable(&text).into_owned(),
+                cause_of_client(it),
+            )),
+            None => it.downcast_ref::<Failure>().map(|failure| failure.with_message(&text)),
+        });
+        decided.map_or(Self::Other(error), Self::Decided)
+    }
+
     /// The exit code, as [`EXIT_CODES`] documents it.
     pub(super) const fn code(&self) -> u8 {
         match self {
@@ -103,22 +131,10 @@ impl VerbError {
             | Self::Interrupted(_)
             | Self::NoLeader
             | Self::NoLeaderExplained
-            | Self::TooMuchInput { .. }
-            | Self::Client(
-                Error::Unavailable { .. }
-                | Error::Busy { .. }
-                | Error::Invalid { .. }
-                | Error::NoSpace(_)
-                | Error::NotTransferred { .. }
-                | Error::Lagging { .. }
-                | Error::MembershipNotChanged { .. }
-                | Error::NoSuchLease(_)
-                | Error::Lost(_)
-                | Error::Refused(_),
-            ) => 4,
+            | Self::TooMuchInput { .. } => 4,
             Self::Lost { .. } => 6,
             Self::Program { .. } => 127,
-            Self::Client(Error::Unknown { .. }) => 5,
+            Self::Client(error) => code_of_client(error),
             Self::LogsNotCompacted { failed, nodes } if *failed == *nodes => 4,
             Self::LogsNotCompacted { .. }
             | Self::NotRecorded
@@ -126,30 +142,48 @@ impl VerbError {
             | Self::Connection(_)
             | Self::Stdin(_)
             | Self::Other(_)
+            | Self::Decided(_)
             | Self::Print(_)
             | Self::File { .. }
-            | Self::Runtime(_)
-            | Self::Client(
-                Error::Config(_)
-                | Error::Tls(_)
-                | Error::Failed { .. }
-                | Error::OutputNotKept
-                | Error::Protocol(_)
-                | _,
-            ) => 1,
+            | Self::Runtime(_) => 1,
         }
     }
+}
+
+const fn code_of_client(error: &Error) -> u8 {
+    match error {
+        Error::Unavailable { .. }
+        | Error::Busy { .. }
+        | Error::Invalid { .. }
+        | Error::NoSpace(_)
+        | Error::NotTransferred { .. }
+        | Error::Lagging { .. }
+        | Error::MembershipNotChanged { .. }
+        | Error::NoSuchLease(_)
+        | Error::Lost(_)
+        | Error::Refused(_) => 4,
+        Error::Unknown { .. } => 5,
+        Error::Config(_)
+        | Error::Tls(_)
+        | Error::Failed { .. }
+        | Error::OutputNotKept
+        | Error::Protocol(_)
+        | _ => 1,
+    }
+}
+
+const fn cause_of_client(error: &Error) -> Cause {
+    if matches!(error, Error::Unavailable { .. }) { Cause::Connection } else { Cause::Other }
 }
 
 impl From<VerbError> for Failure {
     fn from(error: VerbError) -> Self {
         let cause = match &error {
+            VerbError::Decided(failure) => return failure.with_message(failure),
             VerbError::Connection(_) => Cause::Settings,
-            VerbError::NoResponse
-            | VerbError::NotServed
-            | VerbError::Client(Error::Unavailable { .. }) => Cause::Connection,
-            VerbError::Client(_)
-            | VerbError::Usage(_)
+            VerbError::NoResponse | VerbError::NotServed => Cause::Connection,
+            VerbError::Client(error) => cause_of_client(error),
+            VerbError::Usage(_)
             | VerbError::Other(_)
             | VerbError::Stdin(_)
             | VerbError::TooMuchInput { .. }
@@ -200,6 +234,28 @@ pub fn exit_code(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[derive(Debug, thiserror::Error)]
+    #[error("cannot reserve")]
+    struct Own(#[source] BoxError);
+
+    /// A script needs code 5 to know that a retry may reserve twice.
+    #[test]
+    fn error_within_an_error_of_the_program_decides_the_exit_code_and_is_shown() {
+        let unknown = || Error::Unknown { reason: "the response was lost".into() };
+        let cases: [(BoxError, u8, &str); 4] = [
+            (unknown().into(), 5, "was lost"),
+            (std::io::Error::other(unknown()).into(), 5, "was lost"),
+            (Failure::custom(10, "sold out").into(), 10, "sold out"),
+            (Failure::custom(0, "sold out").into(), 1, "sold out"),
+        ];
+        for (source, code, text) in cases {
+            let failure = Failure::from(VerbError::of_program(Own(source).into()));
+            let message = failure.to_string();
+            assert!(message.starts_with("cannot reserve: ") && message.contains(text), "{message}");
+            assert_eq!(failure.report(&[]), ExitCode::from(code));
+        }
+    }
 
     #[test]
     fn failure_of_one_endpoint_names_neither_it_nor_the_cluster() {

@@ -59,6 +59,7 @@ pub(in crate::config) fn check(
         creates_member: false,
         is_forced: false,
         exits_if_left_behind: false,
+        program_table: None,
         cluster,
         node,
         data_dir,

@@ -14,6 +14,7 @@ use super::process::Process;
 use crate::http::round_trips::Samples;
 use crate::http::watched::{Watched, unix_seconds};
 use crate::overview::WriteMetrics;
+use crate::service::without_end;
 
 /// The page with the present values.
 pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
@@ -30,7 +31,8 @@ pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
         expiries: Expiries::of(&watched.about),
         process: Process::read(),
     };
-    scrape.text()
+    let (of_node, of_program) = (scrape.text()?, watched.services.program_metrics().await);
+    Ok(format!("{}{of_program}# EOF\n", without_end(&of_node)))
 }
 
 impl Scrape {

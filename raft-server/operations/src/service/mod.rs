@@ -1,44 +1,54 @@
 //! A typed state machine as a production service.
 
+mod metrics;
+mod observed;
+
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use raft_core::ports::{SnapshotReader, SnapshotStore, StateMachine, StorageFailure};
-use raft_core::{ClusterId, Identity, LogIndex, Participation, ReadConsistency, Term};
-use raft_server_node::typed::{Managed, RequestTypes, TypedHandle, Versioned};
-use raft_server_node::{BoxError, NodeHandle};
-use raft_server_port::probes::Check;
-use raft_server_port::{Action, Authorize, ClientApiMonitor, Port};
+use raft_core::{ClusterId, Identity, LogIndex, Term};
+use raft_server_node::BoxError;
+use raft_server_node::metrics::Page;
+use raft_server_node::typed::{Managed, RequestTypes, TypedHandle, Versioned, encode};
+use raft_server_port::{Action, Authorize, Port};
 use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::FileSnapshotStore;
 use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage};
+use serde::de::DeserializeOwned;
 
-use crate::config::{Config, ProgramKind};
+pub(crate) use self::metrics::without_end;
+use self::observed::ObservedService;
+use crate::config::{Config, FileError, ProgramKind, ProgramTable, decode_defaults};
 use crate::http::router;
-use crate::overview::{MachineFigures, Observed, WriteMetrics};
 use crate::process::exit::{Exit, Failure};
 use crate::server::restore::{self, Beginning, ClusterIdRule, unusable};
+use crate::server::tasks::{Importance, ShutdownSignal};
 use crate::server::{
     self, Directory, Running, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, Storage, Surroundings,
     client_api_failure, open_failure,
 };
-use crate::tasks;
 use crate::terminal::progress::ShownSource;
 
 type Handle<M> = TypedHandle<<M as Versioned>::Requests>;
 type Open<M> = dyn Fn(&Path) -> Result<M, BoxError> + Send + Sync;
 type Adjust<M> = dyn Fn(Handle<M>, &Path) -> Handle<M> + Send + Sync;
 type Task<R> = dyn Fn(Serving<R>) -> BoxFuture<'static, Result<(), BoxError>> + Send + Sync;
+type Configure<M> =
+    dyn Fn(Service<M>, Option<&ProgramTable>) -> Result<Service<M>, FileError> + Send + Sync;
 
 /// A state machine with a client port, exactly-once commands, rolling upgrades, probes, metrics and the dashboard.
 pub struct Service<M: Versioned> {
     open: Arc<Open<M>>,
     authorize: Authorize<M::Requests>,
     adjust: Arc<Adjust<M>>,
-    tasks: Vec<Arc<Task<M::Requests>>>,
+    tasks: Vec<(Importance, Arc<Task<M::Requests>>)>,
+    metrics: Vec<metrics::Declared>,
+    /// The defaults of its own settings, and what takes their values.
+    settings: Option<(&'static str, Arc<Configure<M>>)>,
+    version: Option<&'static str>,
     upgrades_on_command: bool,
 }
 
@@ -50,6 +60,8 @@ pub struct Serving<R> {
     pub machine: TypedHandle<R>,
     /// The probes, the metrics and the dashboard, to nest in a server of your own. They authenticate nobody.
     pub routes: axum::Router,
+    /// Tells when the node shuts down. A task that uses it gets time to drain.
+    pub shutdown: ShutdownSignal,
 }
 
 impl<M: Versioned> Service<M> {
@@ -62,6 +74,9 @@ impl<M: Versioned> Service<M> {
             authorize: Arc::new(|_, _| Ok(())),
             adjust: Arc::new(|handle, _| handle),
             tasks: Vec::new(),
+            metrics: Vec::new(),
+            settings: None,
+            version: None,
             upgrades_on_command: false,
         }
     }
@@ -99,7 +114,7 @@ impl<M: Versioned> Service<M> {
     }
 
     /// Runs a task beside each node, until the node shuts down. If it fails or panics, the node continues and stays ready,
-    /// and has that [problem](NodeHandle::problems) until its next start.
+    /// and has that [problem](raft_server_node::NodeHandle::problems) until its next start.
     #[must_use]
     pub fn task<F>(
         mut self,
@@ -108,8 +123,98 @@ impl<M: Versioned> Service<M> {
     where
         F: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
-        self.tasks.push(Arc::new(move |serving| Box::pin(run(serving))));
+        self.tasks.push((Importance::Optional, Arc::new(move |it| Box::pin(run(it)))));
         self
+    }
+
+    /// Runs a task without which a node is of no use. If it returns, fails or panics before the shutdown, it is started
+    /// again after a pause of 1 to 30 seconds. Until it has then run for 2 seconds, the node is not ready, and leaves the
+    /// leadership to [healthier](raft_server_node::Health::Impaired) voters.
+    #[must_use]
+    pub fn essential_task<F>(
+        mut self,
+        run: impl Fn(Serving<M::Requests>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.tasks.push((Importance::Essential, Arc::new(move |it| Box::pin(run(it)))));
+        self
+    }
+
+    /// Declares the version of the program, for `--version`, `status`, `top` and the dashboard:
+    /// `env!("CARGO_PKG_VERSION")`. A process has one version.
+    #[must_use]
+    pub fn version(self, version: &'static str) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// Adds metrics to `/metrics`. Each scrape has this node answer `query` from its own state, and `write` gets the answer.
+    ///
+    /// They are left out, and counted in `raft_program_metrics_missing`, if the query fails or takes a second, or if a name
+    /// is invalid, repeated, or begins with `raft_`, `etcd_` or `process_`.
+    ///
+    /// # Panics
+    /// If the query cannot be encoded.
+    #[must_use]
+    pub fn metrics<Q: serde::Serialize, A>(
+        mut self,
+        query: &Q,
+        write: impl Fn(&mut Page<'_, '_>, A) -> fmt::Result + Send + Sync + 'static,
+    ) -> Self
+    where
+        M::Requests: RequestTypes<Query = Q, Answer = A>,
+    {
+        let query = encode(query).unwrap_or_else(|error| panic!("{error}"));
+        self.metrics.push(metrics::Declared::new::<M::Requests>(query, write));
+        self
+    }
+
+    /// Declares the table of the configuration file that is named after the program. `check` verifies it.
+    ///
+    /// `defaults` is its content in TOML, with comments: `init` and `config reference` show that text, and a file overrides
+    /// it key by key. When a node starts, `configure` gets the values, and adds tasks, metrics or `authorize`. Nodes may have
+    /// different values, so the state machine must not depend on them.
+    ///
+    /// # Panics
+    /// If `defaults` is no `T`, or if this is called twice.
+    #[must_use]
+    pub fn settings<T: DeserializeOwned>(
+        self,
+        defaults: &'static str,
+        configure: impl Fn(Self, T) -> Self + Send + Sync + 'static,
+    ) -> Self {
+        assert!(self.settings.is_none(), "a program has one table: call `settings` once");
+        let of_defaults = move || {
+            decode_defaults(defaults)
+                .unwrap_or_else(|error| panic!("correct the defaults of the settings: {error}"))
+        };
+        let _: T = of_defaults();
+        let configure = move |service, table: Option<&ProgramTable>| {
+            let values = table.map(|table| table.decode(defaults)).transpose()?;
+            Ok(configure(service, values.unwrap_or_else(of_defaults)))
+        };
+        Self { settings: Some((defaults, Arc::new(configure))), ..self }
+    }
+
+    /// What was passed to [`version`](Self::version).
+    #[must_use]
+    pub const fn declared_version(&self) -> Option<&'static str> {
+        self.version
+    }
+
+    /// The defaults that were passed to [`settings`](Self::settings).
+    #[must_use]
+    pub fn declared_settings(&self) -> Option<&'static str> {
+        self.settings.as_ref().map(|(defaults, _)| *defaults)
+    }
+
+    /// Checks the values of its [`settings`](Self::settings) in a configuration.
+    ///
+    /// # Errors
+    /// When the table of the program is invalid, or the program declares none.
+    pub fn check_settings(&self, config: &Config) -> Result<(), Failure> {
+        self.clone().configured(config).map(drop)
     }
 
     /// Starts a node, with a configuration from [`load_for`](crate::config::load_for). A witness opens no state
@@ -118,9 +223,20 @@ impl<M: Versioned> Service<M> {
     /// # Errors
     /// When the data, a certificate or a port cannot be used.
     pub async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {
+        self.version.into_iter().for_each(|version| PROGRAM.set_version(version));
+        let service = self.configured(&config)?;
         if config.is_witness() {
-            return server::start_witness(config, around).await;
+            server::start_witness(config, around).await
+        } else {
+            service.start_full_member(config, around).await
         }
+    }
+
+    async fn start_full_member(
+        self,
+        config: Config,
+        around: Surroundings,
+    ) -> Result<Running, Failure> {
         let open = async {
             let (mut node, machine) = Directory::open(&config, self.clone()).await?;
             node.builder = node.builder.managed(machine.cluster(config.cluster));
@@ -131,18 +247,20 @@ impl<M: Versioned> Service<M> {
             let opened =
                 Port::typed(port, machine.clone(), config.roles.clone(), self.authorize.clone());
             let (port, monitor) = opened.map_err(|error| client_api_failure(&error))?;
-            let observed =
-                ObservedNode(node.clone(), 4 * config.raft.election_timeout_min, monitor.clone());
+            let observed = ObservedService {
+                node: node.clone(),
+                quorum_time_max: 4 * config.raft.election_timeout_min,
+                metrics: self.metrics.iter().map(|it| it.clone().at(machine.clone())).collect(),
+            };
             let address = port.open_address();
             Ok(((port, machine), address, monitor, Arc::new(observed)))
         });
         let (mut running, (port, machine)) = started.await?;
-        for (number, task) in (1..).zip(self.tasks) {
-            let serving =
-                Serving { machine: machine.clone(), routes: router(running.watched.clone()) };
-            running
-                .tasks
-                .spawn(tasks::watched(&running.node, number, async move { task(serving).await }));
+        for (importance, task) in self.tasks {
+            let (machine, routes) = (machine.clone(), router(running.watched.clone()));
+            running.program_tasks.spawn(&running.node, importance, move |shutdown| {
+                task(Serving { machine: machine.clone(), routes: routes.clone(), shutdown })
+            });
         }
         Ok(running.closing_with(async move { port.shutdown(config.shutdown_grace / 2).await }))
     }
@@ -204,6 +322,15 @@ impl<M: Versioned> Service<M> {
         Ok(beginning)
     }
 
+    fn configured(self, config: &Config) -> Result<Self, Failure> {
+        let table = config.program_table.as_ref();
+        let configured = match self.settings.clone() {
+            Some((_, configure)) => configure(self, table),
+            None => table.map_or(Ok(self), |table| Err(table.refusal())),
+        };
+        configured.map_err(|error| Failure::new(Exit::Config, error))
+    }
+
     fn managed(&self, directory: &Path) -> Result<Managed<M>, BoxError> {
         let store = directory.join(STORE_DIRECTORY);
         data_directory::create(&store)?;
@@ -256,54 +383,17 @@ fn failure(error: impl Into<BoxError>) -> Failure {
     Failure::new(Exit::Storage, StorageFailure::of(error))
 }
 
-/// A node, how long a probe waits for its quorum, and its client port.
-#[derive(Debug)]
-struct ObservedNode(NodeHandle, Duration, ClientApiMonitor);
-
-impl Observed for ObservedNode {
-    fn check(&self, check: Check) -> BoxFuture<'_, Result<(), String>> {
-        let is_learner = self.0.membership().borrow().participation == Participation::Learner;
-        Box::pin(async move {
-            if let Check::LinearizableRead | Check::Health { is_serializable: false, .. } = check {
-                let read = tokio::time::timeout(
-                    self.1,
-                    self.0.read_barrier(ReadConsistency::Linearizable),
-                );
-                read.await
-                    .map_err(|_| "no quorum confirms a read")?
-                    .map_err(|it| it.to_string())?;
-            }
-            if check == Check::NonLearner && is_learner {
-                Err("this member is a learner".into())
-            } else {
-                Ok(())
-            }
-        })
-    }
-
-    fn metrics(&self) -> WriteMetrics {
-        let differs = !self.0.divergences().borrow().is_empty();
-        let (version, latest) = self.0.machine_versions().unwrap_or_default();
-        Box::new(move |page| {
-            page.gauge("raft_state_differs", "1 if a peer has another state", differs.into())?;
-            page.gauge(
-                "raft_machine_version",
-                "Version of the state machine that runs",
-                version.into(),
-            )?;
-            page.gauge("raft_machine_version_max", "Latest version in this program", latest.into())
-        })
-    }
-
-    fn figures(&self) -> MachineFigures {
-        MachineFigures { reads: Some(self.2.queries()), ..MachineFigures::default() }
-    }
-}
-
 impl<M: Versioned> Clone for Service<M> {
     fn clone(&self) -> Self {
-        let (open, authorize) = (self.open.clone(), self.authorize.clone());
-        Self { open, authorize, adjust: self.adjust.clone(), tasks: self.tasks.clone(), ..*self }
+        Self {
+            open: self.open.clone(),
+            authorize: self.authorize.clone(),
+            adjust: self.adjust.clone(),
+            tasks: self.tasks.clone(),
+            metrics: self.metrics.clone(),
+            settings: self.settings.clone(),
+            ..*self
+        }
     }
 }
 
