@@ -414,6 +414,7 @@ impl NodeBuilder {
         Clock::check(&config)?;
         let span = span_of(config.identity(), &self.host);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
+        self.managed.iter().for_each(|view| view.set_host(&self.host));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
         let digests = DigestSchedule::new(self.digest_interval, is_simulated);
         let (mut threads, opened) =
@@ -450,7 +451,6 @@ impl NodeBuilder {
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
         shared.set_host(&host);
-        self.managed.iter().for_each(|view| view.state().has_threads = !host.is_simulated());
         shared.managed = self.managed;
         shared.recordings =
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
@@ -470,6 +470,7 @@ impl NodeBuilder {
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
         Box::new(driver.scheduled_by(self.schedule).within(log_room)).start(self.worker, span);
         handle.follow_agreement();
+        handle.tick_as_leader();
         Ok(handle)
     }
 

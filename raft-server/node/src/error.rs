@@ -92,6 +92,9 @@ pub enum CommandError {
     /// The cluster keeps its version.
     #[error("a member is down or lacks version {0} of the state machine: upgrade it or remove it")]
     NotUpgraded(u32),
+    /// This command had no effect. Only a node that [compares commands](crate::NodeHandle::refuse_reused_ids) tells it.
+    #[error("another command was executed with this session and serial: use the next serial")]
+    IdReused,
 }
 
 /// Why a read returned no result. A retry is always safe.
@@ -128,6 +131,15 @@ pub enum ReadError {
     /// The node shuts down or has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The [position](crate::Position) is not one of this cluster's log.
+    #[error(
+        "the position belongs to another history: the cluster was restored or recovered since, or it is another one; \
+         read without a position"
+    )]
+    OtherHistory,
+    /// Only a [`Managed`](crate::typed::Managed) state machine tells when an answer may change.
+    #[error("following a query needs a `Managed` state machine")]
+    NotManaged,
 }
 
 /// Why the leadership was not transferred. A retry is safe.

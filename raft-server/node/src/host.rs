@@ -57,6 +57,11 @@ pub trait SimulatedHost: Send + Sync + 'static {
     /// The reading of the machine's clock. It never falls.
     fn now(&self) -> Duration;
 
+    /// The machine's date, as the time since the Unix epoch. It may jump. By default it is the reading of the clock.
+    fn date(&self) -> Duration {
+        self.now()
+    }
+
     /// The time of the runtime until the clock has this reading; zero if it has it already.
     fn time_until(&self, reading: Duration) -> Duration;
 
@@ -127,6 +132,10 @@ pub trait SimulatedHost: Send + Sync + 'static {
 impl SimulatedHost for Arc<dyn SimulatedHost> {
     fn now(&self) -> Duration {
         (**self).now()
+    }
+
+    fn date(&self) -> Duration {
+        (**self).date()
     }
 
     fn time_until(&self, reading: Duration) -> Duration {
@@ -244,6 +253,17 @@ impl Host {
     /// The reading of the clock.
     pub(crate) fn now(&self) -> Duration {
         self.simulation.as_ref().map_or_else(boot_clock, |host| host.now())
+    }
+
+    /// The time since the Unix epoch.
+    pub(crate) fn date(&self) -> Duration {
+        let of_machine = || std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.simulation.as_ref().map_or_else(of_machine, |host| host.date())
+    }
+
+    /// The same without the threads of a pool, for an owner that outlives the node.
+    pub(crate) fn without_pool(&self) -> Self {
+        Self { simulation: self.simulation.clone(), pool: None }
     }
 
     /// The time of the runtime until the clock has this reading.

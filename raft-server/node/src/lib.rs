@@ -98,6 +98,7 @@ mod observation;
 mod over_quic;
 mod panic_message;
 mod peers;
+mod position;
 mod prefetch;
 mod published;
 #[cfg(feature = "quic")]
@@ -135,7 +136,7 @@ pub use error::{
 };
 #[doc(hidden)]
 pub use handle::CounterSums;
-pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
+pub use handle::{CommandStream, Leading, NodeHandle, RecordingError, Waiter};
 pub use history::{
     Agreement, Conflict, HistoryId, HistoryStatus, Origin, Removal, ReplacedState, Yielded,
 };
@@ -158,6 +159,7 @@ pub use observation::problem::{Problem, ProblemKind};
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 pub use observation::stop_verdict::{StopAnswer, StopVerdict};
 pub use observation::transfers::{TransferDirection, TransferProgress};
+pub use position::{InvalidPosition, Position};
 #[cfg(feature = "quic")]
 pub use quic_options::QuicOptions;
 pub use raft_inline_tasks::allow_inline_polls;

@@ -86,13 +86,13 @@ fn both() -> Managed<Upgrade<First, Second>> {
 }
 
 #[derive(Default)]
-struct Three {
-    site: Site,
+pub(super) struct Three {
+    pub(super) site: Site,
     snapshots: BTreeMap<u64, MemSnapshotStore>,
 }
 
 impl Three {
-    async fn of<M: Versioned>(machine: impl Fn(u64) -> Managed<M>) -> Self {
+    pub(super) async fn of<M: Versioned>(machine: impl Fn(u64) -> Managed<M>) -> Self {
         let mut three = Self::default();
         for id in 1..=3 {
             three.restart(id, machine(id)).await;
@@ -100,7 +100,7 @@ impl Three {
         three
     }
 
-    async fn builder(&mut self, id: u64) -> NodeBuilder {
+    pub(super) async fn builder(&mut self, id: u64) -> NodeBuilder {
         if self.site.nodes.contains_key(&id) {
             self.site.stop(&[id]).await;
         }
@@ -110,7 +110,7 @@ impl Three {
         builder.digest_interval(4.try_into().unwrap())
     }
 
-    async fn restart(&mut self, id: u64, machine: Managed<impl Versioned>) {
+    pub(super) async fn restart(&mut self, id: u64, machine: Managed<impl Versioned>) {
         self.restart_with(id, |node| node.managed(machine)).await;
     }
 
@@ -121,18 +121,18 @@ impl Three {
     }
 
     /// Why a node does not run with this machine.
-    async fn refusal(&mut self, id: u64, machine: Managed<impl Versioned>) -> String {
+    pub(super) async fn refusal(&mut self, id: u64, machine: Managed<impl Versioned>) -> String {
         match self.builder(id).await.managed(machine).start().await {
             Ok(node) => tokio::time::timeout(LONG, node.stopped()).await.unwrap().to_string(),
             Err(error) => error.to_string(),
         }
     }
 
-    fn node(&self, id: u64) -> &NodeHandle {
+    pub(super) fn node(&self, id: u64) -> &NodeHandle {
         &self.site.nodes[&id]
     }
 
-    fn leader(&self) -> &NodeHandle {
+    pub(super) fn leader(&self) -> &NodeHandle {
         self.node(self.node(1).leadership().leader.unwrap().get())
     }
 
@@ -140,7 +140,7 @@ impl Three {
         TypedHandle::new(self.node(id).clone())
     }
 
-    async fn open(&self) -> CommandId<'static> {
+    pub(super) async fn open(&self) -> CommandId<'static> {
         CommandId {
             owner: "web",
             session: self.node(1).open_session("web").await.unwrap(),

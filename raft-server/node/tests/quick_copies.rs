@@ -1,5 +1,7 @@
 //! A state that is cheap to copy is encoded, and its digest computed, while commands go on.
 
+#![allow(clippy::unwrap_used, reason = "tests")]
+
 use std::num::NonZeroU64;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,7 @@
 //! Machines whose nodes have histories, in virtual time. Their disks outlive the nodes, until a test wipes them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use raft_core::ports::{Inbox, PeerAddress, Transport};
@@ -40,12 +40,15 @@ pub(crate) struct Site {
     /// The time of each task of a state machine.
     pub(crate) apply_time: Duration,
     starts: u64,
+    /// How many seconds the date of each machine is ahead.
+    dates: Arc<Mutex<BTreeMap<u64, u64>>>,
 }
 
 struct Virtual {
     began: Instant,
     apply_time: Duration,
     has_history: bool,
+    date: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
 struct Plain(MemTransport);
@@ -83,6 +86,9 @@ impl Site {
             settings.compaction.follower_bytes_max = 0;
         }
         let (hub, is_plain) = (self.hub.clone(), self.has_plain_transport);
+        let dates = Arc::clone(&self.dates);
+        let date =
+            move || *dates.lock().unwrap_or_else(PoisonError::into_inner).entry(id).or_default();
         Node::builder()
             .config(
                 Config::new(identity, self.starts, settings).expect("the test has provided for it"),
@@ -92,6 +98,7 @@ impl Site {
             .simulated(Virtual {
                 began: Instant::now(),
                 apply_time: self.apply_time,
+                date: Box::new(date),
                 has_history: !self.earlier_release.contains(&id),
             })
             .transport(move |inbox| {
@@ -196,6 +203,10 @@ impl Site {
             .clone()
     }
 
+    pub(crate) fn set_date(&self, id: u64, seconds_ahead: u64) {
+        self.dates.lock().unwrap_or_else(PoisonError::into_inner).insert(id, seconds_ahead);
+    }
+
     /// Cuts the links of these machines to all others.
     pub(crate) fn part(&self, ids: &[u64]) {
         for (&one, other) in ids.iter().flat_map(|one| (1..=5).map(move |other| (one, other))) {
@@ -213,6 +224,10 @@ fn listed() -> Vec<PeerAddress> {
 impl SimulatedHost for Virtual {
     fn now(&self) -> Duration {
         self.began.elapsed()
+    }
+
+    fn date(&self) -> Duration {
+        self.now() + Duration::from_secs((self.date)())
     }
 
     fn time_until(&self, reading: Duration) -> Duration {

@@ -80,6 +80,13 @@ impl<M: MemoryState> MemoryEngine<M> {
     /// The engine of this host.
     #[must_use]
     pub fn new(host: &GroupHost) -> Self {
+        const {
+            let has_context = <M::Machine as Versioned>::CONTEXT_SINCE.is_some();
+            assert!(
+                !has_context,
+                "a shard has no context: the shards of a merge would have different times"
+            );
+        }
         Self { checkpoints: Checkpoints::OfHost(Arc::downgrade(host.parts())), shard: PhantomData }
     }
 }

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::announcements::Announcements;
+use super::clock_questions::ClockQuestions;
 use super::connections::Connections;
 use super::digests::DigestComparison;
 use super::forwarded_commands::ForwardedCommands;
@@ -259,7 +260,8 @@ impl Driver {
 
     fn step_rare_concerns(&mut self, arrivals: &mut Arrivals) {
         self.step_life(arrivals);
-        self.forwarding.take(arrivals, self.now, &self.core, &*self.transport);
+        let clocks = ClockQuestions { shared: &self.shared, host: self.clock.host() };
+        self.forwarding.take(arrivals, self.now, &self.core, &*self.transport, clocks);
         self.digests.take(arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_health(arrivals);

@@ -15,6 +15,7 @@ use raft_core::{
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
+use super::clock_questions::ClockQuestions;
 use super::quorum_guard::{Held, QuorumGuard};
 use crate::error::{ChangeMembershipError, TransferError};
 use crate::mailbox::{
@@ -74,9 +75,10 @@ impl Forwarding {
         now: Timestamp,
         core: &Node,
         transport: &dyn Transport,
+        clocks: ClockQuestions<'_>,
     ) {
         self.is_draining |= arrivals.shutdown;
-        let mut passed = self.take_messages(arrivals, now, core, transport);
+        let mut passed = self.take_messages(arrivals, now, core, transport, clocks);
         for queued in mem::take(&mut arrivals.leader_requests) {
             self.route(queued, arrivals, core, transport);
         }
@@ -141,6 +143,7 @@ impl Forwarding {
         now: Timestamp,
         core: &Node,
         transport: &dyn Transport,
+        clocks: ClockQuestions<'_>,
     ) -> Vec<Held> {
         let mut passed = Vec::new();
         for (from, payload) in mem::take(&mut arrivals.host_messages) {
@@ -155,6 +158,12 @@ impl Forwarding {
                     } else if from == for_node {
                         let _ = transport.send_to_host(of, payload);
                     }
+                }
+                Ok(HostMessage::Request { id, request: LeaderRequest::Clocks, .. }) => {
+                    clocks.respond(from, id, transport);
+                }
+                Ok(HostMessage::Clocks { id, readings }) => {
+                    clocks.complete(from, id, Some(readings))
                 }
                 Ok(HostMessage::Evidence { id, evidence }) => {
                     self.guard.on_evidence(from, id);
@@ -172,6 +181,7 @@ impl Forwarding {
                 Ok(HostMessage::Response { id, response }) => {
                     if response == LeaderResponse::Unsupported {
                         self.services.inquiries.complete(from, id, None);
+                        clocks.complete(from, id, None);
                     }
                     self.guard.on_response((from, id), &response, core);
                     passed.extend(self.on_response((from, id), response, (core, now)));
@@ -292,8 +302,8 @@ impl Forwarding {
                 arrivals.membership_changes.push(queued);
                 Served::Change(receiver)
             }
-            // No caller queues it, and `take` serves it for a peer.
-            LeaderRequest::Evidence { .. } => return,
+            // No caller queues them, and `take` serves them for a peer.
+            LeaderRequest::Evidence { .. } | LeaderRequest::Clocks => return,
             LeaderRequest::Ping => {
                 return origin.respond(LeaderResponse::Present(self.own.incarnation), transport);
             }

@@ -2,6 +2,7 @@
 
 pub(crate) mod ages;
 mod announcements;
+mod clock_questions;
 mod connections;
 mod cycle;
 mod digests;

@@ -9,9 +9,9 @@ use tokio::time::{sleep, timeout};
 
 use super::node_handle::NodeHandle;
 use super::retries::Attempts;
-use crate::consistency::Consistency;
+use crate::consistency::{AppliedCommand, Consistency};
 use crate::error::{CommandError, ProposeError};
-use crate::managed::envelope::{CommandId, Envelope, MARK, Outcome};
+use crate::managed::envelope::{CommandId, Envelope, ID_REUSED, MARK, Outcome, Timing};
 use crate::managed::view::{AGREEMENT, ManagedView, ViewState};
 
 /// The name by which log filters select this file.
@@ -130,12 +130,59 @@ impl NodeHandle {
         id: Option<CommandId<'_>>,
         command: &Bytes,
     ) -> Result<Bytes, CommandError> {
+        self.execute_as(None, id, command).await.map(|applied| applied.output)
+    }
+
+    /// As [`execute`](Self::execute), and also returns the index. A machine with a [context](crate::typed::Context) sees the
+    /// owner of the session as the caller, or else this name, which the program has authenticated.
+    ///
+    /// # Errors
+    /// As `execute`.
+    pub async fn execute_as(
+        &self,
+        caller: Option<&str>,
+        id: Option<CommandId<'_>>,
+        command: &Bytes,
+    ) -> Result<AppliedCommand, CommandError> {
         let view = if id.is_some() { self.begun().await? } else { self.view()? };
-        let entry = match view.entry(id, command) {
-            Ok(entry) => entry,
-            Err(_) => self.catch_up().await.map(|()| view.entry(id, command))??,
+        let mut entries = match self.entries(view, (id, caller), [command]).await {
+            Err(CommandError::Undecodable(_)) => {
+                self.catch_up().await?;
+                self.entries(view, (id, caller), [command]).await?
+            }
+            entries => entries?,
         };
-        self.output_of(&entry, self.propose(entry.clone()).await?)
+        let entry = entries.pop().expect("each command has an entry");
+        let applied = self.propose_entry(entry.clone()).await?;
+        Ok(AppliedCommand { output: self.output_of(&entry, applied.output.clone())?, ..applied })
+    }
+
+    /// From now on, this node refuses a command whose id has executed another command, with [`CommandError::IdReused`].
+    /// It never refuses a retry, and misses commands that differ only in the order of their bytes, or are from before this call.
+    pub fn refuse_reused_ids(&self) {
+        self.view().iter().for_each(|it| it.compares_commands.store(true, Ordering::Relaxed));
+    }
+
+    /// The entries for commands that every member can decode, with a stamp if the version has a context.
+    pub(crate) async fn entries(
+        &self,
+        view: &ManagedView,
+        (id, caller): (Option<CommandId<'_>>, Option<&str>),
+        commands: impl IntoIterator<Item = &Bytes>,
+    ) -> Result<Vec<Bytes>, CommandError> {
+        if view.timekeeping_now().is_some() {
+            self.begun().await?;
+        }
+        let entries: Result<Vec<_>, _> =
+            commands.into_iter().map(|it| view.entry(id, it)).collect();
+        let entries = entries?;
+        // After a switch since the check, the entries have no effect. Before it, a member may not read a stamp.
+        let Some(keeping) = view.timekeeping_now() else { return Ok(entries) };
+        let stamp = Some(Box::pin(self.stamp(keeping)).await?);
+        let timing = Timing { stamp, caller: caller.filter(|_| id.is_none()) };
+        let timed =
+            |entry: Bytes| if entry.starts_with(MARK) { timing.around(&entry) } else { entry };
+        Ok(entries.into_iter().map(timed).collect())
     }
 
     /// Switches the cluster to the latest version of this program, and returns that version. It ends the possibility of a
@@ -174,6 +221,7 @@ impl NodeHandle {
         match Outcome::of(&output) {
             (Outcome::Executed | Outcome::Opened(_), output) => Ok(output),
             (Outcome::OutputNotKept, _) => Err(CommandError::OutputNotKept),
+            (Outcome::SessionEnded, why) if why == ID_REUSED => Err(CommandError::IdReused),
             (Outcome::SessionEnded, _) => Err(CommandError::SessionEnded),
             (Outcome::OtherVersion, _) => Err(ProposeError::from(Refusal::NotReady).into()),
         }
@@ -194,9 +242,9 @@ impl NodeHandle {
                 let (leading, due) = (node.shared().leading.get(), node.due_envelope(&view));
                 let is_compacted = due.is_some() || node.drop_earlier_entries(&view).await;
                 let is_held = view.state().is_held;
-                if let Some((envelope, term)) = due.zip(leading).filter(|_| !is_held)
+                if let Some((entry, term)) = due.clone().zip(leading).filter(|_| !is_held)
                     && unknown.is_none_or(|(earlier, last)| earlier != term || applied >= last)
-                    && node.propose_in_term(term, envelope.around(&[])).await.is_err()
+                    && node.propose_in_term(term, entry).await.is_err()
                 {
                     unknown = Some((term, node.status().await.raft.last_log.index));
                 }
@@ -242,15 +290,18 @@ impl NodeHandle {
         is_compacted
     }
 
-    fn due_envelope(&self, view: &ManagedView) -> Option<Envelope<'static>> {
+    fn due_envelope(&self, view: &ManagedView) -> Option<Bytes> {
         let agreed =
             self.history_now().agreements.get(AGREEMENT)?.version.min(view.version_max.into());
-        let state = view.state();
-        if state.has_begun {
-            (u64::from(state.version) < agreed).then(|| Envelope::Switch(state.version + 1))
-        } else {
-            (u64::from(state.version) <= agreed).then_some(Envelope::Begin(state.version))
-        }
+        let ViewState { version, has_begun, .. } = *view.state();
+        let version =
+            version.checked_add(has_begun.into()).filter(|&it| u64::from(it) <= agreed)?;
+        let envelope = if has_begun { Envelope::Switch(version) } else { Envelope::Begin(version) };
+        let entry = envelope.around(&[]);
+        Some(
+            view.timekeeping_in(version)
+                .map_or_else(|| entry.clone(), |_| Timing::default().around(&entry)),
+        )
     }
 
     fn view(&self) -> Result<&ManagedView, CommandError> {

@@ -108,7 +108,7 @@ impl NodeHandle {
     }
 
     /// Whether a command had no effect, for a reason that passes.
-    pub(super) async fn proposal_passes(&self, error: &ProposeError) -> bool {
+    pub(crate) async fn proposal_passes(&self, error: &ProposeError) -> bool {
         let forwards =
             |settings: &Settings| settings.follower_proposals == FollowerProposals::Forward;
         if let ProposeError::Refused(refusal) = *error {
@@ -281,24 +281,24 @@ const fn is_transient(refusal: Refusal) -> bool {
 }
 
 /// The time for the attempts of one request.
-pub(super) struct Attempts {
+pub(crate) struct Attempts {
     began: Instant,
     time_max: Duration,
     pause: Duration,
 }
 
 impl Attempts {
-    pub(super) fn within(time_max: Duration) -> Self {
+    pub(crate) fn within(time_max: Duration) -> Self {
         Self { began: Instant::now(), time_max, pause: PAUSE_MIN }
     }
 
-    pub(super) fn left(&self) -> Duration {
+    pub(crate) fn left(&self) -> Duration {
         self.time_max.saturating_sub(self.began.elapsed())
     }
 
     /// Pauses, and returns whether there is time for another attempt. One that began just before the end
     /// would turn a refusal into an unknown outcome.
-    pub(super) async fn pause(&mut self) -> bool {
+    pub(crate) async fn pause(&mut self) -> bool {
         let pause = self.pause;
         self.pause = PAUSE_MAX.min(pause * 2);
         sleep(pause.min(self.left())).await;

@@ -39,6 +39,20 @@ pub(crate) enum HostMessage {
         id: ForwardId,
         evidence: Box<MemberEvidence>,
     },
+    /// The response to [`LeaderRequest::Clocks`].
+    Clocks {
+        id: ForwardId,
+        readings: ClockReadings,
+    },
+}
+
+/// In nanoseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct ClockReadings {
+    /// Since the Unix epoch.
+    pub(crate) date: u64,
+    /// From a leader whose state machine has a context: its term, and the time of that context.
+    pub(crate) time: Option<(Term, u64)>,
 }
 
 /// A node that is not healthy sends one of the first two with the heartbeats. They hold for an election timeout.
@@ -111,6 +125,8 @@ pub(crate) enum LeaderRequest {
         /// Has the member write to its log, if this is still its count of completed writes.
         write_after: Option<u64>,
     },
+    /// Every node responds, in any term.
+    Clocks,
 }
 
 /// How a [`LeaderRequest`] has ended.
@@ -212,6 +228,13 @@ mod tests {
                 vec![4, 0, 5, 1, b'a'],
             ),
             (HostMessage::Files(FilesMessage::Answer { id: 5, accepts: true }), vec![4, 1, 5, 1]),
+            (
+                HostMessage::Clocks {
+                    id: ID,
+                    readings: ClockReadings { date: 3, time: Some((Term(2), 4)) },
+                },
+                [&[7][..], &ID, &[3, 1, 2, 4]].concat(),
+            ),
             (HostMessage::Health(HealthMessage::Own(Health::Leaving)), vec![5, 0, 3]),
             (HostMessage::Health(HealthMessage::Own(Health::Impaired)), vec![5, 0, 4]),
             (HostMessage::Health(HealthMessage::Best(Health::LowOnSpace)), vec![5, 1, 1]),

@@ -1,4 +1,4 @@
-//! The requests of this node for the evidence of other members.
+//! The requests of this node for the evidence or the clocks of other members.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -28,21 +28,18 @@ pub(crate) struct Inquiry {
 
 /// The requests that wait for a response.
 #[derive(Debug, Default)]
-pub(crate) struct Inquiries(Mutex<Option<Box<Waiting>>>);
+pub(crate) struct Inquiries<R = InquiryResponse>(Mutex<Option<Box<Waiting<R>>>>);
 
 #[derive(Debug)]
-struct Waiting {
+struct Waiting<R> {
     /// Begins at random: a response for an earlier process must not complete a request of this one.
     last_id: u64,
-    requests: BTreeMap<ForwardId, (NodeId, oneshot::Sender<InquiryResponse>)>,
+    requests: BTreeMap<ForwardId, (NodeId, oneshot::Sender<R>)>,
 }
 
-impl Inquiries {
+impl<R> Inquiries<R> {
     /// The id of a new request to this member, and its response. `None` while too many wait.
-    pub(crate) fn begin(
-        &self,
-        member: NodeId,
-    ) -> Option<(ForwardId, oneshot::Receiver<InquiryResponse>)> {
+    pub(crate) fn begin(&self, member: NodeId) -> Option<(ForwardId, oneshot::Receiver<R>)> {
         let mut waiting = self.waiting();
         let waiting = waiting.get_or_insert_with(|| {
             let last_id = RandomState::new().hash_one(member);
@@ -59,7 +56,7 @@ impl Inquiries {
     }
 
     /// Passes a response on, if a request to its sender has this id.
-    pub(crate) fn complete(&self, from: NodeId, id: ForwardId, response: InquiryResponse) {
+    pub(crate) fn complete(&self, from: NodeId, id: ForwardId, response: R) {
         if let Some(waiting) = &mut *self.waiting()
             && waiting.requests.get(&id).is_some_and(|(member, _)| *member == from)
             && let Some((_, sender)) = waiting.requests.remove(&id)
@@ -69,7 +66,7 @@ impl Inquiries {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Option<Box<Waiting>>> {
+    fn waiting(&self) -> MutexGuard<'_, Option<Box<Waiting<R>>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -19,10 +19,10 @@ pub use apply_waiters::PromptApply;
 pub(crate) use arrivals::{ApplierReport, Arrivals, DeferredDigest};
 pub(crate) use deferral::Deferral;
 pub(crate) use host_message::{
-    Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest, LeaderResponse,
-    Search,
+    ClockReadings, Digests, FilesMessage, ForwardId, HealthMessage, HostMessage, LeaderRequest,
+    LeaderResponse, Search,
 };
-pub(crate) use inquiries::Inquiry;
+pub(crate) use inquiries::{Inquiries, Inquiry};
 pub(crate) use log_holds::{LogHold, LogHolds};
 pub(crate) use owner::Owner;
 pub use owner::WorkerInbox;

@@ -3,8 +3,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::clock::Stamp;
+
 /// Begins an envelope and a captured record. In postcard no enum, list, string or number of 64 bits begins so.
 pub(crate) const MARK: &[u8; 11] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffm";
+
+/// Follows [`Outcome::SessionEnded`] for a command with the id of another one. It stays within the node.
+pub(crate) const ID_REUSED: &[u8] = b"reused";
 
 /// Identifies a command, so that it is executed once however often it is proposed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,6 +37,18 @@ pub(crate) enum Envelope<'a> {
         #[serde(borrow)]
         id: Option<CommandId<'a>>,
     },
+    /// An entry of a version with a context follows. Without one this is a tick, in which timers fire.
+    Timed(#[serde(borrow)] Timing<'a>),
+}
+
+/// What the context of an entry is made of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Timing<'a> {
+    /// `None` before a `Begin` or a `Switch`, which only states that its version has a context.
+    pub(crate) stamp: Option<Stamp>,
+    /// Of a command without a session.
+    #[serde(borrow)]
+    pub(crate) caller: Option<&'a str>,
 }
 
 /// What precedes the output of an entry with an envelope.
@@ -45,7 +62,8 @@ pub enum Outcome {
     OutputNotKept,
     /// The session does not exist, or has executed a later command.
     SessionEnded,
-    /// The entry had no effect, and is proposed again. The cluster has switched since its command was checked.
+    /// The entry had no effect, and is proposed again. The cluster has switched since its command was checked, or has
+    /// another leader than the one that stamped it.
     OtherVersion,
 }
 
@@ -59,6 +77,18 @@ impl<'a> Envelope<'a> {
         let Some(content) = entry.strip_prefix(MARK) else { return Ok(None) };
         let (envelope, command) = postcard::take_from_bytes(content)?;
         Ok(Some((envelope, entry.slice_ref(command))))
+    }
+}
+
+impl<'a> Timing<'a> {
+    pub(crate) fn around(self, entry: &[u8]) -> Bytes {
+        Envelope::Timed(self).around(entry)
+    }
+
+    /// The timing of an entry that has one, and the entry within it.
+    pub(crate) fn of(entry: &'a Bytes) -> Option<(Self, Bytes)> {
+        let (Envelope::Timed(timing), within) = Envelope::of(entry).ok()?? else { return None };
+        Some((timing, within))
     }
 }
 

@@ -4,6 +4,7 @@
 //! no eviction depends on them.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use bytes::Bytes;
 use raft_core::ports::ApplyError;
@@ -59,6 +60,9 @@ struct Session {
     serial: u64,
     last_use: u64,
     output: Option<Vec<u8>>,
+    /// Of the last command, if this process has compared it.
+    #[serde(skip)]
+    fingerprint: Option<NonZeroU32>,
 }
 
 impl Record {
@@ -72,6 +76,10 @@ impl Record {
         })?;
         let Some((envelope, command)) = opened else { return Ok(Due::Bare) };
         Ok(match (envelope, self.version) {
+            (Envelope::Timed(_), _) => {
+                let reason = "it is for a state machine with a context, and this program's has none: upgrade this node";
+                return Err(ApplyError::Unsupported { reason: reason.to_owned() });
+            }
             (Envelope::Begin(version), earlier) => Due::Begin(earlier.unwrap_or(version)),
             (_, None) => Due::RecordLost,
             (Envelope::Switch(to), Some(from)) if to > from => Due::Switch(to),
@@ -101,7 +109,7 @@ impl Record {
         self.uses += 1;
         self.by_owner.entry(owner.to_owned()).or_default().entry(id).or_insert_with(|| {
             self.sessions += 1;
-            Session { serial: 0, last_use: self.uses, output: None }
+            Session { serial: 0, last_use: self.uses, output: None, fingerprint: None }
         });
         id
     }
@@ -113,6 +121,11 @@ impl Record {
     pub fn on_executed(&mut self, id: Option<CommandId<'_>>, output: Option<&[u8]>) -> Bytes {
         id.inspect(|id| self.advance(*id, output));
         response(output)
+    }
+
+    /// What identifies the last command of a session. Only this process keeps it.
+    pub(crate) fn fingerprint(&mut self, id: CommandId<'_>) -> Option<&mut Option<NonZeroU32>> {
+        Some(&mut self.by_owner.get_mut(id.owner)?.get_mut(&id.session)?.fingerprint)
     }
 
     /// The ids of the sessions.
@@ -167,7 +180,7 @@ impl Record {
         let output = output.filter(|it| it.len() <= OUTPUT_BYTES_MAX / 2).map(Into::into);
         self.uses += 1;
         self.output_bytes = self.output_bytes.saturating_sub(session.output_bytes());
-        *session = Session { serial: id.serial, last_use: self.uses, output };
+        *session = Session { serial: id.serial, last_use: self.uses, output, fingerprint: None };
         self.output_bytes += session.output_bytes();
         self.limit_outputs();
     }

@@ -1,18 +1,23 @@
 //! What a managed state machine shares with the handles and the driver of its node.
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::panic::catch_unwind;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use raft_core::LogIndex;
 use raft_core::ports::StorageFailure;
 use tokio::sync::Notify;
 
-use super::envelope::{CommandId, Envelope, MARK};
+use super::envelope::{CommandId, Envelope, MARK, Timing};
+use super::timekeeping::Timekeeping;
+use super::waiters::{Affected, Waiters};
 use crate::encoding::EncodingError;
 use crate::error::StreamError;
+use crate::host::Host;
 use crate::state_version::readable;
+use crate::typed::Topic;
 
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
@@ -33,7 +38,18 @@ pub struct ManagedView {
     pub(crate) released: Notify,
     /// The queries that typed handles have answered.
     pub(crate) queries: AtomicU64,
+    /// The index of the entry that the state machine has begun to apply. No answer shows a later one.
+    pub(crate) reached: AtomicU64,
+    /// Whether a command with the id of another one is refused.
+    pub(crate) compares_commands: AtomicBool,
+    /// `None` unless a version of the machine has a context.
+    context: Option<Box<(Timekeeping, TopicOf)>>,
+    /// Created for the first waiter.
+    waiters: OnceLock<Box<Waiters>>,
 }
+
+/// The topic of a query in the latest version.
+type TopicOf = fn(&[u8]) -> Option<Topic>;
 
 #[derive(Debug, Default)]
 pub(crate) struct ViewState {
@@ -62,7 +78,62 @@ impl ManagedView {
         waits_for_command: bool,
     ) -> Self {
         let state = Mutex::new(ViewState { waits_for_command, ..ViewState::default() });
-        Self { version_max, check, state, released: Notify::new(), queries: AtomicU64::new(0) }
+        let (released, queries, reached, compares_commands, context, waiters) = Default::default();
+        Self {
+            version_max,
+            check,
+            state,
+            released,
+            queries,
+            reached,
+            compares_commands,
+            context,
+            waiters,
+        }
+    }
+
+    /// For a machine that has a context from a version on.
+    pub(crate) fn with_context(self, since: Option<u32>, topic: TopicOf) -> Self {
+        Self { context: since.map(|since| Box::new((Timekeeping::new(since), topic))), ..self }
+    }
+
+    /// A node is about to start with the state machine.
+    pub(crate) fn set_host(&self, host: &Host) {
+        self.state().has_threads = !host.is_simulated();
+        self.timekeeping().inspect(|it| drop(it.host.set(host.without_pool())));
+    }
+
+    pub(crate) fn timekeeping(&self) -> Option<&Timekeeping> {
+        self.context.as_ref().map(|context| &context.0)
+    }
+
+    /// The same, if this version has a context.
+    pub(crate) fn timekeeping_in(&self, version: u32) -> Option<&Timekeeping> {
+        self.timekeeping().filter(|it| it.since <= version)
+    }
+
+    /// The same for the version that runs.
+    pub(crate) fn timekeeping_now(&self) -> Option<&Timekeeping> {
+        self.timekeeping().filter(|it| it.since <= self.state().version)
+    }
+
+    /// An earlier version may notify other topics, so its queries have none.
+    pub(crate) fn topic(&self, query: &[u8]) -> Option<Topic> {
+        let (_, topic) = **self.context.as_ref()?;
+        let is_latest = self.state().version == self.version_max;
+        // The query itself reports a panic.
+        is_latest.then(|| catch_unwind(|| topic(query)).ok()?)?
+    }
+
+    pub(crate) fn waiters(&self) -> &Waiters {
+        self.waiters.get_or_init(Box::default)
+    }
+
+    /// Call it once queries see the change.
+    pub(crate) fn wake(&self, affected: &Affected) {
+        // A waiter that comes later queries the new state, also beside the state machine.
+        fence(Ordering::SeqCst);
+        self.waiters.get().inspect(|it| it.wake(affected));
     }
 
     /// States the version of the [record](super::record::Record), and that of the state machine.
@@ -142,8 +213,9 @@ impl ManagedView {
         index: LogIndex,
         entry: &Bytes,
     ) -> Result<Option<Bytes>, StreamError> {
-        let Ok(Some((envelope, command))) = Envelope::of(entry) else {
-            return Ok(Some(entry.clone()));
+        let within = Timing::of(entry).map(|(_, within)| within);
+        let Ok(Some((envelope, command))) = Envelope::of(within.as_ref().unwrap_or(entry)) else {
+            return Ok(within.is_none().then(|| entry.clone()));
         };
         let skipped = &self.state().skipped;
         match skipped.binary_search(&index) {

@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{self, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 
 use super::capture::{Capture, IncomingState};
-use super::disk_machine::DiskMachine;
+use super::context::{Context, Topic};
+use super::disk_machine::{DiskMachine, NO_EXECUTE};
 use super::requests::RequestTypes;
 use crate::error::BoxError;
 
@@ -22,15 +23,47 @@ pub trait AsyncDiskMachine: RequestTypes + Send + 'static {
     /// As [`DiskMachine::STATE_VERSION`].
     const STATE_VERSION: u32 = 1;
 
+    /// As [`DiskMachine::CONTEXT_SINCE`].
+    const CONTEXT_SINCE: Option<u32> = None;
+
     /// As [`DiskMachine::applied`].
     fn applied(&mut self) -> impl Future<Output = Result<LogIndex, BoxError>>;
 
     /// As [`DiskMachine::execute`].
     fn execute(
         &mut self,
-        id: LogId,
+        _id: LogId,
+        _command: Self::Command,
+    ) -> impl Future<Output = Result<Self::Output, BoxError>> {
+        const { assert!(Self::CONTEXT_SINCE.is_some(), "implement `execute`, or set `CONTEXT_SINCE`") };
+        async { Err(NO_EXECUTE.into()) }
+    }
+
+    /// As [`DiskMachine::execute_in`].
+    fn execute_in(
+        &mut self,
+        context: &mut Context,
         command: Self::Command,
-    ) -> impl Future<Output = Result<Self::Output, BoxError>>;
+    ) -> impl Future<Output = Result<Self::Output, BoxError>> {
+        const { assert!(Self::CONTEXT_SINCE.is_none(), "with `CONTEXT_SINCE`, implement `execute_in`") };
+        self.execute(context.id(), command)
+    }
+
+    /// As [`DiskMachine::next_timer`].
+    fn next_timer(&mut self) -> impl Future<Output = Result<Option<Duration>, BoxError>> {
+        async { Ok(None) }
+    }
+
+    /// As [`DiskMachine::on_timers`].
+    fn on_timers(&mut self, _context: &mut Context) -> impl Future<Output = Result<(), BoxError>> {
+        async { Ok(()) }
+    }
+
+    /// As [`DiskMachine::topic`].
+    #[must_use]
+    fn topic(_query: &Self::Query) -> Option<Topic> {
+        None
+    }
 
     /// As [`DiskMachine::apply_membership`].
     fn apply_membership(
@@ -119,6 +152,7 @@ impl<M: AsyncDiskMachine> RequestTypes for Blocking<M> {
 
 impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
     const STATE_VERSION: u32 = M::STATE_VERSION;
+    const CONTEXT_SINCE: Option<u32> = M::CONTEXT_SINCE;
 
     fn applied(&mut self) -> Result<LogIndex, BoxError> {
         wait(&self.runtime, async { self.machine.applied().await })
@@ -126,6 +160,26 @@ impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
 
     fn execute(&mut self, id: LogId, command: M::Command) -> Result<M::Output, BoxError> {
         wait(&self.runtime, async { self.machine.execute(id, command).await })
+    }
+
+    fn execute_in(
+        &mut self,
+        context: &mut Context,
+        command: M::Command,
+    ) -> Result<M::Output, BoxError> {
+        wait(&self.runtime, async { self.machine.execute_in(context, command).await })
+    }
+
+    fn next_timer(&mut self) -> Result<Option<Duration>, BoxError> {
+        wait(&self.runtime, async { self.machine.next_timer().await })
+    }
+
+    fn on_timers(&mut self, context: &mut Context) -> Result<(), BoxError> {
+        wait(&self.runtime, async { self.machine.on_timers(context).await })
+    }
+
+    fn topic(query: &M::Query) -> Option<Topic> {
+        M::topic(query)
     }
 
     fn apply_membership(&mut self, id: LogId, membership: &Membership) -> Result<(), BoxError> {
@@ -176,7 +230,7 @@ fn wait<T>(runtime: &Handle, future: impl Future<Output = T>) -> T {
     // The budget of that task is not renewed while it waits here.
     let mut future = pin!(unconstrained(future));
     loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+        match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {
             Poll::Ready(output) => return output,
             // A wake may never arrive here: a future that blocks consumes it, and Tokio defers that of `yield_now`
             // until the calling task returns.

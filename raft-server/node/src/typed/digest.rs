@@ -7,8 +7,18 @@ use std::fmt::Error;
 use raft_core::Prng;
 use serde::ser::{self, Serialize, Serializer};
 
+/// For a state: it may miss a difference in order, and never invents one.
 pub(super) fn of_value(value: &(impl Serialize + ?Sized)) -> Option<u64> {
-    value.serialize(Digest::ordered(0)).ok()
+    of_part::<false>(value)
+}
+
+/// For an answer, whose order may be all that changes: only maps and sets have none.
+pub(super) fn of_answer(value: &(impl Serialize + ?Sized)) -> Option<u64> {
+    of_part::<true>(value)
+}
+
+fn of_part<const IS_ANSWER: bool>(value: &(impl Serialize + ?Sized)) -> Option<u64> {
+    value.serialize(Digest::<IS_ANSWER>::ordered(0)).ok()
 }
 
 /// For a value of which only the encoding is known.
@@ -22,14 +32,14 @@ pub(super) fn mixed(first: u64, second: u64) -> u64 {
 }
 
 /// The digest of the parts of a value so far.
-struct Digest {
+struct Digest<const IS_ANSWER: bool> {
     value: u64,
     is_ordered: bool,
     /// Of the key whose value follows.
     key: u64,
 }
 
-impl Digest {
+impl<const IS_ANSWER: bool> Digest<IS_ANSWER> {
     const UNORDERED: Self = Self { value: 0, is_ordered: false, key: 0 };
 
     const fn ordered(variant: u32) -> Self {
@@ -37,7 +47,7 @@ impl Digest {
     }
 
     fn add(&mut self, part: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        let part = of_value(part).ok_or(Error)?;
+        let part = of_part::<IS_ANSWER>(part).ok_or(Error)?;
         self.value = if self.is_ordered {
             mixed(self.value, part)
         } else {
@@ -53,6 +63,10 @@ fn is_list<T>() -> bool {
     lists.iter().any(|list| type_name::<T>().starts_with(&list[..list.len() - "()>".len()]))
 }
 
+fn is_set<T>() -> bool {
+    type_name::<T>().split('<').next().is_some_and(|name| name.ends_with("Set"))
+}
+
 macro_rules! methods {
     ($result:ty: $($name:ident$(<$part:ident>)?($($parameter:tt: $type:ty),*) => $value:expr;)*) => {
         $(fn $name$(<$part: Serialize + ?Sized>)?(self, $($parameter: $type),*) -> Result<$result, Error> {
@@ -61,7 +75,7 @@ macro_rules! methods {
     };
 }
 
-impl Serializer for Digest {
+impl<const IS_ANSWER: bool> Serializer for Digest<IS_ANSWER> {
     type Ok = u64;
     type Error = Error;
     type SerializeSeq = Self;
@@ -91,16 +105,16 @@ impl Serializer for Digest {
         serialize_str(it: &str) => of_bytes(it.as_bytes());
         serialize_bytes(it: &[u8]) => of_bytes(it);
         serialize_none() => 0;
-        serialize_some<T>(it: &T) => mixed(1, of_value(it).ok_or(Error)?);
+        serialize_some<T>(it: &T) => mixed(1, of_part::<IS_ANSWER>(it).ok_or(Error)?);
         serialize_unit() => 0;
         serialize_unit_struct(_: &str) => 0;
         serialize_unit_variant(_: &str, variant: u32, _: &str) => variant.into();
-        serialize_newtype_struct<T>(_: &str, it: &T) => of_value(it).ok_or(Error)?;
-        serialize_newtype_variant<T>(_: &str, at: u32, _: &str, it: &T) => of_value(&(at, it)).ok_or(Error)?;
+        serialize_newtype_struct<T>(_: &str, it: &T) => of_part::<IS_ANSWER>(it).ok_or(Error)?;
+        serialize_newtype_variant<T>(_: &str, at: u32, _: &str, it: &T) => of_part::<IS_ANSWER>(&(at, it)).ok_or(Error)?;
     }
 
     methods! { Self:
-        serialize_seq(_: Option<usize>) => Self::UNORDERED;
+        serialize_seq(_: Option<usize>) => Self { is_ordered: IS_ANSWER, ..Self::UNORDERED };
         serialize_map(_: Option<usize>) => Self::UNORDERED;
         serialize_tuple(_: usize) => Self::ordered(0);
         serialize_tuple_struct(_: &str, _: usize) => Self::ordered(0);
@@ -110,7 +124,7 @@ impl Serializer for Digest {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(mut self, items: I) -> Result<u64, Error> {
-        self.is_ordered = is_list::<I>();
+        self.is_ordered = if IS_ANSWER { !is_set::<I>() } else { is_list::<I>() };
         items.into_iter().try_for_each(|item| self.add(&item)).map(|()| self.value)
     }
 
@@ -125,7 +139,7 @@ fn of_bytes(bytes: &[u8]) -> u64 {
 
 macro_rules! compounds {
     ($($kind:ident::$add:ident($($name:ty)?) $({ $further:item })?,)*) => {$(
-        impl ser::$kind for Digest {
+        impl<const IS_ANSWER: bool> ser::$kind for Digest<IS_ANSWER> {
             type Ok = u64;
             type Error = Error;
             $($further)?
@@ -150,7 +164,7 @@ compounds! {
     SerializeStructVariant::serialize_field(&str),
     SerializeMap::serialize_value() {
         fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-            of_value(key).map(|digest| self.key = digest).ok_or(Error)
+            of_part::<IS_ANSWER>(key).map(|digest| self.key = digest).ok_or(Error)
         }
     },
 }

@@ -1,11 +1,16 @@
 //! The logic of a state machine in a storage engine, in its own types.
 
+use std::time::Duration;
+
 use raft_core::ports::StateDigest;
 use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{Capture, IncomingState};
+use super::context::{Context, Topic};
 use super::requests::RequestTypes;
 use crate::error::BoxError;
+
+pub(super) const NO_EXECUTE: &str = "implement `execute` for the versions before `CONTEXT_SINCE`";
 
 /// A state machine in a storage engine, which stores its applied index with its data: a restart applies only
 /// the entries after it. Pass it to the builder as [`OnDisk`](super::OnDisk).
@@ -16,6 +21,10 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
     /// The version of captured states. Raise it when their format changes, and keep reading earlier ones in
     /// [`restore`](Self::restore). A node refuses snapshots of a higher version.
     const STATE_VERSION: u32 = 1;
+
+    /// The first version in which the machine gets [`execute_in`](Self::execute_in) instead of `execute`, and may have timers
+    /// and topics. It must then be [managed](super::Managed). A running cluster gets it with a new version.
+    const CONTEXT_SINCE: Option<u32> = None;
 
     /// The index that is stored with the data; zero in a new store. Called once, at the start.
     ///
@@ -29,7 +38,46 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
     /// # Errors
     /// Only for a failure of this node, which then stops; a restart executes the command again. A rejection
     /// that every node has is an output. An [`ApplyError`](raft_core::ports::ApplyError) keeps its meaning.
-    fn execute(&mut self, id: LogId, command: Self::Command) -> Result<Self::Output, BoxError>;
+    fn execute(&mut self, _id: LogId, _command: Self::Command) -> Result<Self::Output, BoxError> {
+        const { assert!(Self::CONTEXT_SINCE.is_some(), "implement `execute`, or set `CONTEXT_SINCE`") };
+        Err(NO_EXECUTE.into())
+    }
+
+    /// As [`execute`](Self::execute), with the time, the date and the caller of the command.
+    ///
+    /// # Errors
+    /// As `execute`.
+    fn execute_in(
+        &mut self,
+        context: &mut Context,
+        command: Self::Command,
+    ) -> Result<Self::Output, BoxError> {
+        const { assert!(Self::CONTEXT_SINCE.is_none(), "with `CONTEXT_SINCE`, implement `execute_in`") };
+        self.execute(context.id(), command)
+    }
+
+    /// As [`TypedMachine::next_timer`](super::TypedMachine::next_timer). It is called after each batch, so keep the deadlines
+    /// in an index.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn next_timer(&mut self) -> Result<Option<Duration>, BoxError> {
+        Ok(None)
+    }
+
+    /// As [`TypedMachine::on_timers`](super::TypedMachine::on_timers). The rules of [`execute`](Self::execute) apply.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn on_timers(&mut self, _context: &mut Context) -> Result<(), BoxError> {
+        Ok(())
+    }
+
+    /// As [`TypedMachine::topic`](super::TypedMachine::topic).
+    #[must_use]
+    fn topic(_query: &Self::Query) -> Option<Topic> {
+        None
+    }
 
     /// Applies a [committed membership](raft_core::ports::StateMachine::apply_membership), without its record. The default
     /// ignores it.

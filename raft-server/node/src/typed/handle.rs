@@ -7,13 +7,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{LogIndex, Refusal, Term};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::readers::Readers;
 use super::requests::{RequestTypes, answer_encoded};
 use super::stream::TypedStream;
 use crate::encoding::{EncodingError, decode, encode};
-use crate::{BoxError, Consistency, NodeHandle, ProposeError, ReadError, WaitError};
+use crate::handle::Attempts;
+use crate::{
+    BoxError, CommandError, Consistency, NodeHandle, Position, ProposeError, ReadError, WaitError,
+};
 
 /// How long a request may take by default.
 const TIME_MAX: Duration = Duration::from_secs(10);
@@ -94,7 +97,7 @@ impl<M: RequestTypes> TypedHandle<M> {
     }
 
     /// As [`propose`](Self::propose), and also returns the index of the command, for
-    /// [`NodeHandle::wait_for_applied`].
+    /// [`NodeHandle::wait_for_applied`] or [`NodeHandle::position_of`].
     ///
     /// # Errors
     /// Those of `propose`.
@@ -131,12 +134,16 @@ impl<M: RequestTypes> TypedHandle<M> {
         commands: &[M::Command],
     ) -> Vec<Result<M::Output, TypedError<ProposeError>>> {
         let all = |error: TypedError<_>| commands.iter().map(|_| Err(error.clone())).collect();
-        let encoded: Vec<Bytes> = match commands.iter().map(|it| self.entry(it)).collect() {
-            Ok(encoded) => encoded,
-            Err(error) => return all(TypedError::Request(error)),
-        };
         let began = Instant::now();
-        match self.node.wait_for_leader(self.time_max).await {
+        let encoded = match commands.iter().map(encode).collect::<Result<Vec<_>, _>>() {
+            Ok(encoded) => self.entries(&encoded, self.time_max).await,
+            Err(error) => Err(TypedError::Request(error)),
+        };
+        let encoded = match encoded {
+            Ok(encoded) => encoded,
+            Err(error) => return all(error),
+        };
+        match self.node.wait_for_leader(self.time_max.saturating_sub(began.elapsed())).await {
             Ok(_) => {}
             Err(WaitError::Stopped) => return all(TypedError::Node(ProposeError::Stopped)),
             Err(WaitError::TimedOut { .. } | WaitError::NotApplied { .. }) => {
@@ -170,6 +177,20 @@ impl<M: RequestTypes> TypedHandle<M> {
         decode(&answer.map_err(TypedError::Node)?).map_err(TypedError::Response)
     }
 
+    /// Answers a query from a state that is at least as new as a [position](NodeHandle::position), which may be from
+    /// another member.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read), and [`ReadError::OtherHistory`].
+    pub async fn read_at_least(
+        &self,
+        query: &M::Query,
+        position: Position,
+    ) -> Result<M::Answer, TypedError<ReadError>> {
+        self.node.wait_for_position(position, self.time_max).await.map_err(TypedError::Node)?;
+        self.read_with(query, Consistency::Local { staleness_max: None }).await
+    }
+
     /// As [`read_with`](Self::read_with), with the query and the answer [encoded](encode).
     ///
     /// # Errors
@@ -195,31 +216,55 @@ impl<M: RequestTypes> TypedHandle<M> {
         term: Option<Term>,
         command: &M::Command,
     ) -> Result<(LogIndex, M::Output), TypedError<ProposeError>> {
-        let began = Instant::now();
-        if self.node.machine_versions().is_some_and(|(now, latest)| now < latest)
-            && self.entry(command).is_err()
-        {
-            self.node.catch_up().await.map_err(TypedError::Node)?;
-        }
+        let (began, command) = (Instant::now(), [encode(command).map_err(TypedError::Request)?]);
+        let left = || self.time_max.saturating_sub(began.elapsed());
         loop {
-            let entry = self.entry(command).map_err(TypedError::Request)?;
-            let left = self.time_max.saturating_sub(began.elapsed());
-            let applied = self.node.propose_entry_within(entry.clone(), term, left).await;
+            let entry = self.entries(&command, left()).await?.remove(0);
+            let applied = self.node.propose_entry_within(entry.clone(), term, left()).await;
             let applied = applied.map_err(TypedError::Node)?;
             match self.output(&entry, Ok(applied.output)) {
-                // The cluster has switched to another version meanwhile.
+                // The cluster has switched to another version or another leader meanwhile.
                 Err(TypedError::Node(_)) => {}
                 output => return Ok((applied.index, output?)),
             }
         }
     }
 
-    /// A command in the log that cannot be decoded would stop every node.
-    fn entry(&self, command: &M::Command) -> Result<Bytes, EncodingError> {
-        let encoded = encode(command)?;
-        match &self.node.shared().managed {
-            Some(view) => view.entry(None, &encoded),
-            None => decode::<M::Command>(&encoded).map(|_| encoded),
+    /// A command in the log that cannot be decoded would stop every node. An error means that nothing was proposed.
+    async fn entries(
+        &self,
+        commands: &[Bytes],
+        time_max: Duration,
+    ) -> Result<Vec<Bytes>, TypedError<ProposeError>> {
+        let Some(view) = self.node.shared().managed.as_deref() else {
+            let checked = |command: &Bytes| decode::<M::Command>(command).map(|_| command.clone());
+            return commands
+                .iter()
+                .map(checked)
+                .collect::<Result<_, _>>()
+                .map_err(TypedError::Request);
+        };
+        let (mut attempts, mut may_be_behind) = (Attempts::within(time_max), true);
+        loop {
+            let entries = self.node.entries(view, (None, None), commands);
+            let error = match timeout(attempts.left(), entries).await {
+                Ok(Ok(entries)) => return Ok(entries),
+                Ok(Err(CommandError::Undecodable(error))) => {
+                    if !std::mem::take(&mut may_be_behind)
+                        || view.state().version == view.version_max
+                    {
+                        return Err(TypedError::Request(error));
+                    }
+                    self.node.catch_up().await.map_err(TypedError::Node)?;
+                    continue;
+                }
+                Ok(Err(CommandError::Node(error))) => error,
+                // The members have not all stated their versions yet.
+                Ok(Err(_)) | Err(_) => Refusal::NotReady.into(),
+            };
+            if !self.node.proposal_passes(&error).await || !attempts.pause().await {
+                return Err(TypedError::Node(error));
+            }
         }
     }
 

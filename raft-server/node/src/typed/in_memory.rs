@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::digest::{of_unordered_bytes, of_value};
 use super::machine::TypedMachine;
+use super::versioned::check_unmanaged;
 use crate::encoding::{decode, encode};
 use crate::panic_message::panic_message;
 use crate::state_version::readable;
@@ -34,7 +35,7 @@ struct EncodedLater<M> {
 
 impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        Ok(LogIndex::ZERO)
+        check_unmanaged::<Self>().map(|()| LogIndex::ZERO)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {

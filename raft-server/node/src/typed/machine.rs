@@ -1,11 +1,14 @@
 //! The logic of a state machine, in its own types.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, StateDigest};
 use raft_core::{LogId, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::context::{Context, Topic};
 use super::requests::{RequestTypes, answer_encoded, execute_encoded};
 
 /// A state machine with typed commands and queries. The rules of
@@ -31,8 +34,40 @@ pub trait TypedMachine: Sized + Send + 'static {
     /// [never blocks](raft_core::ports::StateMachine::never_blocks). A managed machine ignores this: it writes a file.
     const NEVER_BLOCKS: bool = false;
 
-    /// Executes a committed command.
-    fn execute(&mut self, command: Self::Command) -> Self::Output;
+    /// Whether the machine implements [`execute_in`](Self::execute_in) instead of `execute`, and may have timers and topics.
+    /// It must then be [managed](super::Managed). A running cluster gets it with a new version, by an [`Upgrade`](super::Upgrade).
+    const HAS_CONTEXT: bool = false;
+
+    /// Executes a committed command. Every machine without a [context](Self::HAS_CONTEXT) implements it.
+    ///
+    /// # Panics
+    /// In a machine with a context.
+    fn execute(&mut self, _command: Self::Command) -> Self::Output {
+        const { assert!(Self::HAS_CONTEXT, "implement `execute`, or set `HAS_CONTEXT = true`") };
+        panic!("this state machine has a context: call `execute_in`")
+    }
+
+    /// Executes a committed command, with its time, date, index and caller.
+    fn execute_in(&mut self, _context: &mut Context, command: Self::Command) -> Self::Output {
+        const { assert!(!Self::HAS_CONTEXT, "a machine with `HAS_CONTEXT` implements `execute_in`") };
+        self.execute(command)
+    }
+
+    /// The earliest deadline in the state, as [`Timers::next`](super::Timers::next) returns it. Once the time has reached it,
+    /// [`on_timers`](Self::on_timers) is called. The default is none.
+    fn next_timer(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Removes the timers that are due, and does their work. Every member gets this call at the same entry.
+    fn on_timers(&mut self, _context: &mut Context) {}
+
+    /// The topic of a query. Its [followers](super::TypedHandle::follow) then query again only after a command or a timer
+    /// that has [notified](Context::notify) this topic. With `None`, the default, they do so after every command.
+    #[must_use]
+    fn topic(_query: &Self::Query) -> Option<Topic> {
+        None
+    }
 
     /// Applies a [committed membership](raft_core::ports::StateMachine::apply_membership), without its record. The default
     /// ignores it.

@@ -3,9 +3,9 @@
 //! An engine and the record's file are not written atomically. So the file never gets ahead of what the engine has made
 //! durable, and a start replays the log from the file's index. Entries that the engine has already only rebuild the record.
 
-use std::collections::VecDeque;
-use std::io::Read;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Once};
 
 use bytes::Bytes;
@@ -19,19 +19,18 @@ use super::digest::{mixed, of_unordered_bytes};
 use super::digest_thread::DigestThread;
 use super::versioned::Versioned;
 use crate::builder::NodeBuilder;
-use crate::encoding::decode;
-use crate::managed::envelope::{CommandId, MARK, Outcome, joined};
+use crate::managed::clock::{Clock, Stamp};
+use crate::managed::envelope::{CommandId, Envelope, ID_REUSED, Outcome, Timing};
 use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
+use crate::managed::stored::{Prefixed, Stored, check_format, split_head};
 use crate::managed::view::{ManagedView, OF_OUTPUTS};
-use crate::source_io::{SourceReader, read_after_prefix};
-use crate::state_version::readable;
+use crate::managed::waiters::Affected;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::managed";
 
-/// The format of an encoded record.
-const FORMAT: u32 = 1;
+const RECORD_LOST: &str = "its file `sessions` is lost: replace this member";
 
 /// The file is replaced once the log has grown by the size of the record. An entry counts this much beside its bytes.
 const ENTRY_BYTES: u64 = 64;
@@ -44,6 +43,10 @@ const ENTRY_BYTES: u64 = 64;
 pub struct Managed<M> {
     machine: M,
     record: Record,
+    /// `None` until a version with a context has begun.
+    clock: Option<Clock>,
+    /// By the entries since the last flush.
+    affected: Affected,
     view: Arc<ManagedView>,
     file: Option<RecordFile>,
     /// The cluster that captures, and the one that has captured the last restored state.
@@ -57,12 +60,6 @@ pub struct Managed<M> {
     outputs: (LogIndex, u64),
     digests: DigestThread,
 }
-
-/// An encoded record: the format, the version of the state, the cluster, the skipped entries, and the record.
-type Encoded = (u32, u32, Option<ClusterId>, VecDeque<LogIndex>, Record);
-
-/// Some bytes before a captured state.
-struct Prefixed<S>(Bytes, S);
 
 impl NodeBuilder {
     /// As [`state_machine`](Self::state_machine). The node also serves [sessions](crate::NodeHandle::open_session), and
@@ -85,11 +82,13 @@ impl<M: Versioned> Managed<M> {
     pub fn new(machine: M) -> Self {
         let (record, file, cluster, restored_from, flushed, engine_index, outputs) =
             Default::default();
-        let view = Arc::new(ManagedView::new(M::VERSION_MAX, M::check, false));
+        let view = ManagedView::new(M::VERSION_MAX, M::check, false);
         Self {
             machine,
             record,
-            view,
+            clock: None,
+            affected: Affected::Nothing,
+            view: Arc::new(view.with_context(M::CONTEXT_SINCE, M::topic_of)),
             file,
             cluster,
             restored_from,
@@ -133,13 +132,22 @@ impl<M: Versioned> Managed<M> {
     fn execute(
         &mut self,
         at: LogId,
-        id: Option<CommandId<'_>>,
+        (id, caller): (Option<CommandId<'_>>, Option<&str>),
         command: &Bytes,
     ) -> Result<Option<Bytes>, ApplyError> {
         let output = if at.index <= self.engine_index {
             self.file.as_mut().and_then(|file| file.outputs.remove(&at.index))
         } else {
-            let output = self.machine.apply(at, command)?;
+            let output = if self.has_context(self.machine.version()) {
+                let context = self.clock.unwrap_or_default().context(at);
+                let mut context = context.with_caller(id.map(|id| id.owner).or(caller));
+                let output = self.machine.apply_in(&mut context, command)?;
+                self.affected.add(context.notified());
+                output
+            } else {
+                self.affected.add(&[]);
+                self.machine.apply(at, command)?
+            };
             if let Some(file) = &mut self.file {
                 self.outputs.1 = mixed(self.outputs.1, of_unordered_bytes(&output));
                 id.map_or(Ok(()), |_| file.append(at.index, &output))?;
@@ -148,6 +156,123 @@ impl<M: Versioned> Managed<M> {
             Some(output)
         };
         Ok(output)
+    }
+
+    /// Advances the clock. Returns false for a stamp of another leader, whose time may be ahead of this leader's.
+    fn accept_stamp(&mut self, at: LogId, stamp: &Stamp) -> Result<bool, StorageFailure> {
+        let clock = self.clock.as_mut().ok_or_else(|| StorageFailure::of(RECORD_LOST))?;
+        if stamp.term == at.term {
+            clock.advance(stamp);
+        }
+        Ok(stamp.term == at.term)
+    }
+
+    fn fire_timers(&mut self, at: LogId) -> Result<(), ApplyError> {
+        let mut context = self.clock.unwrap_or_default().context(at);
+        if at.index > self.engine_index
+            && self.machine.earliest_deadline()?.is_some_and(|it| it <= context.time())
+        {
+            self.machine.fire_timers(&mut context)?;
+            self.affected.add(context.notified());
+        }
+        Ok(())
+    }
+
+    /// Applies an entry, or what is within its timing.
+    fn apply_due(
+        &mut self,
+        at: LogId,
+        entry: &Bytes,
+        timing: Option<Timing<'_>>,
+    ) -> Result<Bytes, ApplyError> {
+        match self.record.due(entry)? {
+            Due::Bare => return Ok(self.execute(at, (None, None), entry)?.unwrap_or_default()),
+            // A leader that has lost its file begins again. All members then have its empty record.
+            Due::Begin(version) => {
+                self.begin_clock(version, timing.is_some())?;
+                self.record = Record::default();
+                self.set_version(at, version)?;
+                self.create_file()?;
+            }
+            Due::RecordLost => Err(StorageFailure::of(RECORD_LOST))?,
+            Due::Switch(to) => {
+                self.begin_clock(to, timing.is_some())?;
+                if at.index > self.engine_index && to <= M::VERSION_MAX {
+                    self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
+                    self.machine.upgrade(at)?;
+                }
+                self.view.state().switched_at = Some(at.index);
+                self.affected = Affected::Everything;
+                self.set_version(at, to)?;
+            }
+            Due::Nothing => {}
+            Due::Open(owner) => {
+                return Ok(Outcome::Opened(self.record.open(owner, at, 0)).before(&[]));
+            }
+            Due::Execute(id, command) => {
+                let output = self.execute(at, (id, timing.and_then(|it| it.caller)), &command)?;
+                let response = self.record.on_executed(id, output.as_deref());
+                if let Some((known, own)) = id.and_then(|id| self.fingerprints(id, &command)) {
+                    *known = Some(own);
+                }
+                return Ok(response);
+            }
+            Due::Repeated(response) => {
+                self.view.on_skipped(at.index);
+                let refusal = || Outcome::SessionEnded.before(ID_REUSED);
+                return Ok(if self.reuses_id(entry) { refusal() } else { response });
+            }
+            Due::Refused(outcome, _) => {
+                self.view.on_skipped(at.index);
+                return Ok(outcome.before(&[]));
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    /// The fingerprint of a session's last command, and that of this one, if this node compares commands. A fingerprint
+    /// ignores the order of the bytes: a retry may encode a hash map in another order.
+    fn fingerprints(
+        &mut self,
+        id: CommandId<'_>,
+        command: &[u8],
+    ) -> Option<(&mut Option<NonZeroU32>, NonZeroU32)> {
+        self.view.compares_commands.load(Ordering::Relaxed).then_some(())?;
+        let own = u32::try_from(of_unordered_bytes(command) >> 32).ok()?;
+        Some((self.record.fingerprint(id)?, NonZeroU32::new(own)?))
+    }
+
+    fn reuses_id(&mut self, entry: &Bytes) -> bool {
+        let Ok(Some((Envelope::Command { id: Some(id), .. }, command))) = Envelope::of(entry)
+        else {
+            return false;
+        };
+        self.fingerprints(id, &command)
+            .is_some_and(|(known, own)| known.is_some_and(|it| it != own))
+    }
+
+    fn has_context(&self, version: u32) -> bool {
+        M::CONTEXT_SINCE.is_some_and(|since| since <= version)
+    }
+
+    /// The members would execute the entries of a version differently if only some had a context.
+    fn check_context(&self, version: u32, of_cluster: bool) -> Result<(), StorageFailure> {
+        let [cluster, program] = match (of_cluster, self.has_context(version)) {
+            (true, false) => ["a", "none"],
+            (false, true) => ["no", "one"],
+            (true, true) | (false, false) => return Ok(()),
+        };
+        Err(StorageFailure::of(format!(
+            "version {version} of the state machine has {cluster} context in this cluster, and {program} in this \
+             program: keep that version as it is, and add a context with the next one"
+        )))
+    }
+
+    fn begin_clock(&mut self, version: u32, is_timed: bool) -> Result<(), ApplyError> {
+        self.check_context(version, is_timed)
+            .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
+        self.clock = self.clock.or_else(|| is_timed.then(Clock::default));
+        Ok(())
     }
 
     fn set_version(&mut self, at: LogId, version: u32) -> Result<(), ApplyError> {
@@ -165,20 +290,47 @@ impl<M: Versioned> Managed<M> {
     }
 
     fn publish(&self) {
+        self.publish_clock();
         self.view.publish(self.record.version, self.machine.version());
+    }
+
+    fn publish_clock(&self) {
+        self.view
+            .timekeeping()
+            .zip(self.clock.as_ref())
+            .inspect(|(it, clock)| it.publish_clock(clock));
+    }
+
+    /// Tells the leader's ticks and the waiters what has changed. Queries must see it by now.
+    fn publish_changes(&mut self) -> Result<(), StorageFailure> {
+        self.publish_clock();
+        let affected = std::mem::take(&mut self.affected);
+        if matches!(affected, Affected::Nothing) {
+            return Ok(());
+        }
+        if let Some(keeping) = self.view.timekeeping_in(self.machine.version()) {
+            keeping.publish_next_timer(self.machine.earliest_deadline()?);
+        }
+        self.view.wake(&affected);
+        Ok(())
     }
 
     fn encoded(&self) -> Bytes {
         let skipped = self.view.state().skipped.clone();
         let version = self.view.state().version;
-        joined(&(FORMAT, version, self.cluster, skipped, &self.record), &[])
+        let (cluster, record, clock) = (self.cluster, &self.record, self.clock);
+        Stored { version, cluster, skipped, record, clock }.encode()
     }
 
-    fn load(&mut self, at: LogIndex, (_, _, cluster, mut skipped, record): Encoded) {
+    fn load(&mut self, at: LogIndex, stored: Stored) -> Result<(), StorageFailure> {
+        let Stored { cluster, mut skipped, record, clock, .. } = stored;
+        record.version.map_or(Ok(()), |version| self.check_context(version, clock.is_some()))?;
         skipped.retain(|index| *index <= at);
         (self.restored_from, self.record, self.view.state().skipped) = (cluster, record, skipped);
         (self.flushed, self.outputs) = (at, (at.max(self.engine_index), 0));
+        (self.clock, self.affected) = (clock, Affected::Everything);
         self.publish();
+        self.publish_changes()
     }
 
     /// Replaces the file, unless that would put it ahead of the engine.
@@ -195,9 +347,10 @@ impl<M: Versioned> Managed<M> {
     /// Without a file, a start takes the record for empty. So an empty one is written before the record has any content.
     fn create_file(&mut self) -> Result<(), StorageFailure> {
         let Some(file) = self.file.as_mut().filter(|it| it.index.is_none()) else { return Ok(()) };
-        let empty: Encoded =
-            (FORMAT, self.machine.version(), None, VecDeque::new(), Record::default());
-        file.replace(self.machine.durable_applied()?.min(self.flushed), &joined(&empty, &[]))
+        let Stored { cluster, skipped, record, clock, .. } = Stored::<Record>::default();
+        let empty =
+            Stored { version: self.machine.version(), cluster, skipped, record: &record, clock };
+        file.replace(self.machine.durable_applied()?.min(self.flushed), &empty.encode())
     }
 
     /// The digest of the machine, unless another thread computes it. That replaces the digest of the outputs when it ends.
@@ -220,7 +373,8 @@ impl<M: Versioned> StateMachine for Managed<M> {
         if M::IS_ON_DISK && self.file.is_none() {
             return Err(StorageFailure::of("a machine on disk needs `Managed::directory`"));
         }
-        self.engine_index = self.machine.applied()?;
+        self.engine_index = self.machine.open_managed()?;
+        self.view.reached.store(self.engine_index.get(), Ordering::SeqCst);
         let stored = self.file.as_mut().map(RecordFile::read).transpose()?.flatten();
         let at = self.file_index().unwrap_or(self.engine_index);
         if at > self.engine_index {
@@ -229,12 +383,23 @@ impl<M: Versioned> StateMachine for Managed<M> {
                 "it has lost data: it had applied entry {at}, and now has entry {engine}; replace this member"
             )));
         }
-        let stored = stored.map(|it| decoded::<M>(&it)).transpose()?;
+        let stored = stored.map(|it| Stored::decode(&it, M::VERSION_MAX)).transpose()?;
+        // With a new record the time would begin again, and timers would be late. So such a machine always has its file.
+        let needs_file =
+            M::IS_ON_DISK && stored.is_none() && self.has_context(self.machine.version());
+        if needs_file && self.engine_index > LogIndex::ZERO {
+            let other =
+                "or, if this version had no context before, add the context with the next version";
+            return Err(StorageFailure::of(format!("{RECORD_LOST}; {other}")));
+        }
         // A node that ran with another version would make the members agree on it.
         if self.file.as_ref().is_some_and(|file| !file.outputs.contains_key(&CHANGE)) {
-            stored.iter().try_for_each(|(_, version, ..)| self.check_version(*version))?;
+            stored.iter().try_for_each(|it| self.check_version(it.version))?;
         }
-        self.load(at, stored.unwrap_or_default());
+        self.load(at, stored.unwrap_or_default())?;
+        if needs_file {
+            self.create_file()?;
+        }
         Ok(at)
     }
 
@@ -244,49 +409,23 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn apply(&mut self, at: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
-        let due = self.record.due(entry)?;
         if let Some(version) = self.record.version.filter(|_| at.index > self.engine_index) {
             self.check_version(version)
                 .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
         }
+        self.view.reached.fetch_max(at.index.get(), Ordering::SeqCst);
         self.unrecorded_bytes += ENTRY_BYTES + entry.len() as u64;
-        match due {
-            Due::Bare => return Ok(self.execute(at, None, entry)?.unwrap_or_default()),
-            // A leader that has lost its file begins again. All members then have its empty record.
-            Due::Begin(version) => {
-                self.record = Record::default();
-                self.set_version(at, version)?;
-                self.create_file()?;
-            }
-            Due::RecordLost => {
-                Err(StorageFailure::of("its file `sessions` is lost: replace this member"))?
-            }
-            Due::Switch(to) => {
-                if at.index > self.engine_index && to <= M::VERSION_MAX {
-                    self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
-                    self.machine.upgrade(at)?;
-                }
-                self.view.state().switched_at = Some(at.index);
-                self.set_version(at, to)?;
-            }
-            Due::Nothing => {}
-            Due::Open(owner) => {
-                return Ok(Outcome::Opened(self.record.open(owner, at, 0)).before(&[]));
-            }
-            Due::Execute(id, command) => {
-                let output = self.execute(at, id, &command)?;
-                return Ok(self.record.on_executed(id, output.as_deref()));
-            }
-            Due::Repeated(response) => {
-                self.view.on_skipped(at.index);
-                return Ok(response);
-            }
-            Due::Refused(outcome, _) => {
-                self.view.on_skipped(at.index);
-                return Ok(outcome.before(&[]));
-            }
+        let Some((timing, within)) = M::CONTEXT_SINCE.and_then(|_| Timing::of(entry)) else {
+            return self.apply_due(at, entry, None);
+        };
+        if !timing.stamp.map_or(Ok(true), |stamp| self.accept_stamp(at, &stamp))? {
+            self.view.on_skipped(at.index);
+            Ok(Outcome::OtherVersion.before(&[]))
+        } else if within.is_empty() {
+            self.fire_timers(at).map(|()| Bytes::new())
+        } else {
+            self.apply_due(at, &within, Some(timing))
         }
-        Ok(Bytes::new())
     }
 
     fn apply_membership(
@@ -295,6 +434,9 @@ impl<M: Versioned> StateMachine for Managed<M> {
         membership: &Membership,
     ) -> Result<(), StorageFailure> {
         self.digests.membership = id.index;
+        self.view.reached.fetch_max(id.index.get(), Ordering::SeqCst);
+        // It has no context, and so notifies no topic.
+        self.affected = Affected::Everything;
         if id.index > self.engine_index {
             self.machine.apply_membership(id, membership)?;
         }
@@ -306,6 +448,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
             self.machine.flush(applied)?;
         }
         self.flushed = applied.index;
+        self.publish_changes()?;
         let is_due = self.file.as_ref().is_some_and(|it| self.unrecorded_bytes >= it.record_bytes);
         if is_due { self.write_record() } else { Ok(()) }
     }
@@ -348,8 +491,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
         if self.record.version.is_none() {
             return Ok(state);
         }
-        let record = self.encoded();
-        Ok(Box::new(Prefixed(joined(&(MARK, (record.len() as u64).to_be_bytes()), &record), state)))
+        Ok(Box::new(Prefixed::by_record(&self.encoded(), state)))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -359,14 +501,14 @@ impl<M: Versioned> StateMachine for Managed<M> {
             WARNING.call_once(|| {
                 tracing::warn!(
                     target: TARGET,
-                    "a `Managed` state machine runs without sessions and upgrades: pass it to `NodeBuilder::managed`, or \
+                    "a `Managed` state machine runs without sessions, upgrades and time: pass it to `NodeBuilder::managed`, or \
                      as a `GroupMachine::managed` to `create_with` and `recover_with`"
                 );
             });
         }
         let of_machine = self.machine.state_check();
         Some(Arc::new(move |at, beginning| match split_head(beginning) {
-            Some((_, record)) => check_format::<M>(record),
+            Some((_, record)) => check_format(record, M::VERSION_MAX).map(drop),
             None => of_machine.iter().try_for_each(|check| check(at, beginning)),
         }))
     }
@@ -376,52 +518,18 @@ impl<M: Versioned> StateMachine for Managed<M> {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        let mut read = |length| {
-            let mut bytes = Vec::new();
-            let read = SourceReader(source).take(length).read_to_end(&mut bytes);
-            read.map(|_| Bytes::from(bytes)).map_err(StorageFailure::of)
-        };
-        let (mut head, mut encoded) = (read(MARK.len() as u64 + 8)?, Encoded::default());
-        if let Some((length, _)) = split_head(&head) {
-            (head, encoded) = (Bytes::new(), decoded::<M>(&read(length)?)?);
+        let (stored, head) = Stored::read(source, M::VERSION_MAX)?;
+        if stored.is_some() {
             self.create_file()?;
         }
+        self.view.reached.fetch_max(applied.index.get(), Ordering::SeqCst);
         self.file.iter_mut().try_for_each(RecordFile::announce_change)?;
         // After a crash from here on, the file is behind the log, and the start restores the snapshot again.
         self.machine.restore(applied, &mut Prefixed(head, source))?;
         self.engine_index = LogIndex::ZERO;
-        self.load(applied.index, encoded);
+        self.load(applied.index, stored.unwrap_or_default())?;
         self.record.version.map_or(Ok(()), |version| self.check_version(version))?;
         let record = self.file_index().map(|_| self.encoded());
         self.file.iter_mut().zip(record).try_for_each(|(file, it)| file.replace(applied.index, &it))
-    }
-}
-
-/// The length of the record that a captured state begins with, and the bytes after that length.
-fn split_head(captured: &[u8]) -> Option<(u64, &[u8])> {
-    let (length, rest) = captured.strip_prefix(MARK)?.split_first_chunk()?;
-    Some((u64::from_be_bytes(*length), rest))
-}
-
-fn check_format<M: Versioned>(record: &[u8]) -> Result<(), StorageFailure> {
-    match postcard::take_from_bytes(record) {
-        Ok(((FORMAT, version), _)) => readable(version, M::VERSION_MAX).map(drop),
-        Ok(_) | Err(_) => Err(StorageFailure::of(
-            "the sessions have the format of a later release: upgrade this node",
-        )),
-    }
-}
-
-fn decoded<M: Versioned>(record: &[u8]) -> Result<Encoded, StorageFailure> {
-    check_format::<M>(record).and_then(|()| decode(record).map_err(StorageFailure::of))
-}
-
-impl<S: std::ops::DerefMut<Target: SnapshotSource> + Send> SnapshotSource for Prefixed<S> {
-    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
-        read_after_prefix(&mut self.0, &mut *self.1, buffer)
-    }
-
-    fn size_estimate(&self) -> Option<u64> {
-        Some(self.1.size_estimate()? + self.0.len() as u64)
     }
 }

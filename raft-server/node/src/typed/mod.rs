@@ -6,7 +6,8 @@
 //! | in a storage engine | [`RequestTypes`] and [`DiskMachine`] | [`OnDisk`] |
 //! | in an engine with an asynchronous API | [`RequestTypes`] and [`AsyncDiskMachine`] | [`OnDisk`] of [`Blocking`] |
 //!
-//! A [`TypedHandle`] makes the requests to all of them. [`Managed`] adds exactly-once commands and rolling upgrades.
+//! A [`TypedHandle`] makes the requests to all of them. [`Managed`] adds exactly-once commands, rolling upgrades, a
+//! [`Context`] with [`Timers`], and [followers](TypedHandle::follow) of queries.
 //!
 //! # Changing the types
 //!
@@ -16,9 +17,11 @@
 
 mod asynchronous;
 mod capture;
+mod context;
 mod digest;
 mod digest_thread;
 mod disk_machine;
+mod follower;
 mod handle;
 mod in_memory;
 mod machine;
@@ -29,11 +32,14 @@ mod requests;
 mod scratch;
 mod state_stream;
 mod stream;
+mod timers;
 mod versioned;
 
 pub use asynchronous::{AsyncDiskMachine, Blocking};
 pub use capture::{Capture, IncomingState};
+pub use context::{Context, Topic};
 pub use disk_machine::DiskMachine;
+pub use follower::{Follower, answer_digest};
 pub use handle::{TypedError, TypedHandle};
 pub use in_memory::InMemory;
 pub use machine::TypedMachine;
@@ -43,6 +49,7 @@ pub use requests::RequestTypes;
 pub use scratch::{Scratch, ScratchPath};
 pub use state_stream::{StateReader, StateWriter};
 pub use stream::TypedStream;
+pub use timers::Timers;
 pub use versioned::{Upgrade, Versioned};
 
 pub use crate::encoding::{EncodingError, decode, decode_untrusted, encode};

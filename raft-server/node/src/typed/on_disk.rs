@@ -1,6 +1,7 @@
 //! A typed state machine whose state is in a storage engine.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -9,9 +10,10 @@ use raft_core::ports::{
 use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{IncomingState, check_version};
+use super::context::{Context, Topic};
 use super::disk_machine::DiskMachine;
 use super::requests::{answer_encoded, execute_encoded};
-use super::versioned::Versioned;
+use super::versioned::{Versioned, check_unmanaged};
 use crate::encoding::{EncodingError, decode};
 
 /// What is applied between two syncs by default. No node requests a snapshot for less.
@@ -85,10 +87,7 @@ impl<M: DiskMachine> OnDisk<M> {
 
 impl<M: DiskMachine> StateMachine for OnDisk<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        let applied = self.machine.applied()?;
-        // After a crash of the process, the last commits may be in the page cache only.
-        self.commit(applied, true)?;
-        Ok(applied)
+        check_unmanaged::<Self>().and_then(|()| self.open_managed())
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -155,6 +154,32 @@ impl<M: DiskMachine> Versioned for OnDisk<M> {
     type Requests = M;
     const VERSION_MAX: u32 = M::STATE_VERSION;
     const IS_ON_DISK: bool = true;
+    const CONTEXT_SINCE: Option<u32> = M::CONTEXT_SINCE;
+
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        let applied = self.machine.applied()?;
+        // After a crash of the process, the last commits may be in the page cache only.
+        self.commit(applied, true)?;
+        Ok(applied)
+    }
+
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        let output = execute_encoded(command, |it| Ok(self.machine.execute_in(context, it)?))?;
+        self.staged_bytes += command.len() as u64;
+        Ok(output)
+    }
+
+    fn earliest_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        Ok(self.machine.next_timer()?)
+    }
+
+    fn fire_timers(&mut self, context: &mut Context) -> Result<(), ApplyError> {
+        Ok(self.machine.on_timers(context)?)
+    }
+
+    fn topic_of(query: &[u8]) -> Option<Topic> {
+        M::topic(&decode(query).ok()?)
+    }
 
     fn version(&self) -> u32 {
         self.machine.stored_version()

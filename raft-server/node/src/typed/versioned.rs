@@ -1,5 +1,7 @@
 //! Typed state machines as the library manages them, with one version or with two.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
@@ -8,10 +10,13 @@ use raft_core::{LogId, LogIndex, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::context::{Context, Topic};
 use super::in_memory::{InMemory, split_version, state_in, version_check};
 use super::machine::TypedMachine;
-use super::requests::RequestTypes;
+use super::requests::{RequestTypes, execute_encoded};
 use crate::encoding::{EncodingError, decode};
+
+const MIGRATED: &str = "a migration that panics stops the node";
 
 /// What [`Managed`](super::Managed) needs of a state machine. [`InMemory`], [`OnDisk`](super::OnDisk) and [`Upgrade`] have it.
 pub trait Versioned: StateMachine {
@@ -21,6 +26,8 @@ pub trait Versioned: StateMachine {
     const VERSION_MAX: u32;
     /// Whether the state outlives the process.
     const IS_ON_DISK: bool = false;
+    /// The first version that has a [`Context`]. It gets [`apply_in`](Self::apply_in) instead of `apply`.
+    const CONTEXT_SINCE: Option<u32> = None;
 
     /// The version that executes commands now.
     fn version(&self) -> u32 {
@@ -43,6 +50,44 @@ pub trait Versioned: StateMachine {
         Ok(())
     }
 
+    /// As [`StateMachine::applied`], for a caller that passes a context. Other callers cannot run a machine that needs one.
+    ///
+    /// # Errors
+    /// The node does not start.
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        self.applied()
+    }
+
+    /// As [`StateMachine::apply`], in a version with a context.
+    ///
+    /// # Errors
+    /// As `apply`.
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        self.apply(context.id(), command)
+    }
+
+    /// As [`TypedMachine::next_timer`], in a version with a context.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn earliest_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        Ok(None)
+    }
+
+    /// As [`TypedMachine::on_timers`].
+    ///
+    /// # Errors
+    /// As [`StateMachine::apply`].
+    fn fire_timers(&mut self, _context: &mut Context) -> Result<(), ApplyError> {
+        Ok(())
+    }
+
+    /// As [`TypedMachine::topic`], for an encoded query of the latest version.
+    #[must_use]
+    fn topic_of(_query: &[u8]) -> Option<Topic> {
+        None
+    }
+
     /// A [quick copy](TypedMachine::quick_copy) of the state, whose digest another thread computes. The default is `None`.
     fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
         None
@@ -52,10 +97,38 @@ pub trait Versioned: StateMachine {
 impl<M: TypedMachine + Serialize + DeserializeOwned> Versioned for InMemory<M> {
     type Requests = M;
     const VERSION_MAX: u32 = M::STATE_VERSION;
+    const CONTEXT_SINCE: Option<u32> = if M::HAS_CONTEXT { Some(M::STATE_VERSION) } else { None };
+
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        execute_encoded(command, |command| Ok(self.0.execute_in(context, command)))
+    }
+
+    fn earliest_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        Ok(self.0.next_timer())
+    }
+
+    fn fire_timers(&mut self, context: &mut Context) -> Result<(), ApplyError> {
+        self.0.on_timers(context);
+        Ok(())
+    }
+
+    fn topic_of(query: &[u8]) -> Option<Topic> {
+        M::topic(&decode(query).ok()?)
+    }
 
     fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
         Some(Box::new(Self(self.0.quick_copy()?)))
     }
+}
+
+/// Refuses a machine that would get no context.
+pub(super) fn check_unmanaged<M: Versioned>() -> Result<(), StorageFailure> {
+    let text = "a state machine with a context runs only within `Managed`, or in a `Service`";
+    M::CONTEXT_SINCE.map_or(Ok(()), |_| Err(StorageFailure::of(text)))
 }
 
 /// Two versions of a state machine in memory, for a rolling upgrade of a [`Managed`](super::Managed) one.
@@ -81,6 +154,10 @@ where
                 New::STATE_VERSION == Old::STATE_VERSION + 1,
                 "set `STATE_VERSION` of the new state machine to that of the old one plus 1"
             );
+            assert!(
+                New::HAS_CONTEXT || !Old::HAS_CONTEXT,
+                "the new state machine needs `HAS_CONTEXT` too"
+            );
         }
         Self { old: Some(InMemory(initial)), new: None }
     }
@@ -98,8 +175,12 @@ where
     fn current(&mut self) -> &mut dyn StateMachine {
         match &mut self.old {
             Some(old) => old,
-            None => self.new.as_mut().expect("a migration that panics stops the node"),
+            None => self.new.as_mut().expect(MIGRATED),
         }
+    }
+
+    const fn switched_state(&mut self) -> &mut InMemory<New> {
+        self.new.as_mut().expect(MIGRATED)
     }
 }
 
@@ -110,6 +191,40 @@ where
 {
     type Requests = New;
     const VERSION_MAX: u32 = New::STATE_VERSION;
+    const CONTEXT_SINCE: Option<u32> = if Old::HAS_CONTEXT {
+        InMemory::<Old>::CONTEXT_SINCE
+    } else {
+        InMemory::<New>::CONTEXT_SINCE
+    };
+
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        match &mut self.old {
+            Some(old) => old.apply_in(context, command),
+            None => self.switched_state().apply_in(context, command),
+        }
+    }
+
+    fn earliest_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        match &mut self.old {
+            Some(old) => old.earliest_deadline(),
+            None => self.switched_state().earliest_deadline(),
+        }
+    }
+
+    fn fire_timers(&mut self, context: &mut Context) -> Result<(), ApplyError> {
+        match &mut self.old {
+            Some(old) => old.fire_timers(context),
+            None => self.switched_state().fire_timers(context),
+        }
+    }
+
+    fn topic_of(query: &[u8]) -> Option<Topic> {
+        InMemory::<New>::topic_of(query)
+    }
 
     fn version(&self) -> u32 {
         if self.old.is_some() { Old::STATE_VERSION } else { New::STATE_VERSION }
@@ -140,7 +255,7 @@ where
     New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
 {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        Ok(LogIndex::ZERO)
+        check_unmanaged::<Self>().map(|()| LogIndex::ZERO)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {

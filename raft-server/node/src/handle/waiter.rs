@@ -1,0 +1,120 @@
+//! Waits until the answer to a query may have changed.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::node_handle::NodeHandle;
+use crate::consistency::Consistency;
+use crate::error::ReadError;
+use crate::mailbox::PromptApply;
+use crate::managed::view::ManagedView;
+use crate::managed::waiters::{Affected, Signal};
+use crate::typed::Topic;
+
+/// The least time between two queries of one waiter.
+const QUERY_PAUSE: Duration = Duration::from_millis(20);
+
+/// While a node has waiters, it confirms this often that it is up to date, and may take as long again.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// One waiting query at one node. Create it first, then query, and query again after each [`changed`](Self::changed).
+#[derive(Debug)]
+pub struct Waiter {
+    node: NodeHandle,
+    view: Arc<ManagedView>,
+    query: Bytes,
+    topic: Option<Topic>,
+    signal: Arc<Signal>,
+    /// The counts of the signal and of the dismissals that need no further reaction.
+    seen: u64,
+    dismissals: u64,
+    next_query: Instant,
+    _prompt: PromptApply,
+}
+
+/// Ends the watch of a node, also if the runtime of its task ends.
+struct Watch(Arc<ManagedView>);
+
+impl NodeHandle {
+    /// A waiter for an encoded query, for a port of your own. [`follow`](crate::typed::TypedHandle::follow) does the rest too.
+    ///
+    /// # Errors
+    /// If the state machine is not [managed](crate::typed::Managed).
+    pub fn waiter(&self, query: Bytes) -> Result<Waiter, ReadError> {
+        let view = self.shared().managed.clone().ok_or(ReadError::NotManaged)?;
+        let (topic, dismissals) = (view.topic(&query), view.waiters().dismissals().0);
+        let signal = view.waiters().join(topic);
+        let (node, seen) = (self.clone(), signal.count.load(Ordering::Acquire));
+        let (next_query, _prompt) = (Instant::now(), self.apply_promptly());
+        Ok(Waiter { node, view, query, topic, signal, seen, dismissals, next_query, _prompt })
+    }
+
+    /// A member that is cut off applies nothing, and its waiters would take that for a state that does not change.
+    fn watch_for_waiters(&self, view: &Arc<ManagedView>) {
+        if !view.waiters().begin_watch() {
+            return;
+        }
+        let (handle, watch) = (self.downgrade(), Watch(Arc::clone(view)));
+        tokio::spawn(async move {
+            loop {
+                sleep(CHECK_INTERVAL).await;
+                let waiters = watch.0.waiters();
+                let Some(node) = handle().filter(|_| !waiters.is_empty()) else { return };
+                let fresh = node.wait_until_fresh(Consistency::Linearizable, CHECK_INTERVAL).await;
+                fresh.unwrap_or_else(|reason| waiters.dismiss(reason));
+            }
+        });
+    }
+}
+
+impl Waiter {
+    /// Waits until an entry may have changed the answer. Hold the result during the query: it bounds the queries of waiters.
+    /// A call that is dropped misses nothing.
+    ///
+    /// # Errors
+    /// When this node cannot confirm that it is up to date. Wait at another member.
+    pub async fn changed(&mut self) -> Result<OwnedSemaphorePermit, ReadError> {
+        let waiters = self.view.waiters();
+        let raised = self.signal.raised.notified();
+        self.node.watch_for_waiters(&self.view);
+        if self.signal.count.load(Ordering::Acquire) == self.seen {
+            raised.await;
+        } else {
+            drop(raised);
+        }
+        if self.next_query > Instant::now() {
+            sleep_until(self.next_query).await;
+        }
+        let turn = Arc::clone(&waiters.turns).acquire_owned().await.expect("it is never closed");
+        // A switch gives the query its topic.
+        let topic = self.view.topic(&self.query);
+        if topic != self.topic {
+            self.signal = waiters.join(topic);
+            waiters.leave(std::mem::replace(&mut self.topic, topic));
+        }
+        self.seen = self.signal.count.load(Ordering::Acquire);
+        self.next_query = Instant::now() + QUERY_PAUSE;
+        let (dismissals, reason) = waiters.dismissals();
+        let is_dismissed = std::mem::replace(&mut self.dismissals, dismissals) != dismissals;
+        reason.filter(|_| is_dismissed).map_or(Ok(turn), Err)
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.view.waiters().leave(self.topic);
+    }
+}
+
+impl Drop for Watch {
+    /// A waiter that has come meanwhile starts the next watch.
+    fn drop(&mut self) {
+        self.0.waiters().end_watch();
+        self.0.waiters().wake(&Affected::Everything);
+    }
+}
