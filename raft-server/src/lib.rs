@@ -85,6 +85,10 @@ struct EmbeddingDoctests;
 struct ServiceDoctests;
 
 #[cfg(all(doctest, feature = "service"))]
+#[doc = include_str!("../../docs/embedding/time-and-waiting.md")]
+struct TimeDoctests;
+
+#[cfg(all(doctest, feature = "service"))]
 #[doc = include_str!("../../docs/embedding/operating-hosts.md")]
 struct HostDoctests;
 

@@ -1,7 +1,7 @@
 //! A typed state machine as a production service. The client needs the feature `client`, and the rest needs `service`.
 
 pub use raft_server_client::{
-    Client, ClientConfig, Error, Retry, TlsFiles, TlsIdentity, TypedClient,
+    Client, ClientConfig, Error, Follower, Retry, TlsFiles, TlsIdentity, TypedClient,
 };
 pub use raft_server_protocol::roles::Role;
 pub use raft_server_protocol::wire::Consistency;

@@ -18,4 +18,5 @@ mod recorded;
 mod runtime;
 #[cfg(feature = "server")]
 mod service;
+mod service_clients;
 mod tutorial;

@@ -23,13 +23,13 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
 
-const CLUSTER: ClusterId = ClusterId(7);
+pub(super) const CLUSTER: ClusterId = ClusterId(7);
 
 #[derive(Serialize, Deserialize)]
-struct Sum(usize);
+pub(super) struct Sum(usize);
 
 #[derive(Serialize, Deserialize)]
-enum Command {
+pub(super) enum Command {
     Add(usize),
     Nested(Box<Self>),
     /// Adds another number at each member.
@@ -58,7 +58,7 @@ impl TypedMachine for Sum {
 }
 
 /// A client that sends any bytes as a command.
-struct Raw(Vec<u8>);
+pub(super) struct Raw(pub(super) Vec<u8>);
 
 impl Serialize for Raw {
     fn serialize<S: serde::Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
@@ -82,19 +82,19 @@ impl RequestTypes for Raw {
     type Answer = ();
 }
 
-fn service() -> Service<InMemory<Sum>> {
+pub(super) fn service() -> Service<InMemory<Sum>> {
     Service::new(|_| Ok(InMemory(Sum(0))))
 }
 
 /// The files and ports of a cluster of one node.
-struct Site {
-    directory: tempfile::TempDir,
+pub(super) struct Site {
+    pub(super) directory: tempfile::TempDir,
     authority: Authority,
-    ports: LoopbackPorts,
+    pub(super) ports: LoopbackPorts,
 }
 
 impl Site {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let (directory, authority) =
             (tempfile::tempdir().unwrap(), Authority::new("test").unwrap());
         std::fs::write(directory.path().join("ca.pem"), authority.certificate_pem()).unwrap();
@@ -103,7 +103,7 @@ impl Site {
         site
     }
 
-    fn issue(&self, name: &str, holder: &PeerIdentity) -> TlsFiles {
+    pub(super) fn issue(&self, name: &str, holder: &PeerIdentity) -> TlsFiles {
         let [ca, certificate, key] = ["ca.pem", &format!("{name}.pem"), &format!("{name}.key")]
             .map(|it| self.directory.path().join(it));
         self.authority
@@ -140,7 +140,7 @@ impl Site {
         [first, second]
     }
 
-    async fn start(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
+    pub(super) async fn start(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
         service
             .start(self.config(ProgramKind::Typed, further).unwrap(), Surroundings::default())
             .await
@@ -151,7 +151,7 @@ impl Site {
         self.ports.udp().nth(1).unwrap().to_string()
     }
 
-    fn client<M: RequestTypes>(&self, name: &str) -> TypedClient<M> {
+    pub(super) fn client<M: RequestTypes>(&self, name: &str) -> TypedClient<M> {
         let files = self.issue(name, &PeerIdentity::Client { cluster: CLUSTER, name: name.into() });
         let mut config =
             ClientConfig::new(vec![self.address()], TlsIdentity::load(&files).unwrap());
@@ -161,7 +161,7 @@ impl Site {
 }
 
 #[track_caller]
-fn refused<T: std::fmt::Debug>(result: Result<T, Error>, text: &str) {
+pub(super) fn refused<T: std::fmt::Debug>(result: Result<T, Error>, text: &str) {
     assert!(
         matches!(&result, Err(Error::Invalid { reason }) if reason.contains(text)),
         "{result:?}"
@@ -419,7 +419,7 @@ async fn pages_have_the_metrics_the_version_and_the_reads_of_the_program() {
         .version("1.7.0")
         .metrics(&1, |page, text| page.gauge("sum", "The sum", text.len() as u64))
         .metrics(&0, |page, _| page.gauge("quotient", "Its query panics", 0))
-        .task(move |it| std::future::ready(Ok(drop(sender.send(it)))));
+        .task(move |it| std::future::ready(sender.send(it).map_err(Into::into)));
     let running = site.start(service, "").await;
     let serving = servings.recv().await.unwrap();
     serving.machine.propose(&Command::Add(3)).await.unwrap();

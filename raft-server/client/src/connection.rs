@@ -42,6 +42,11 @@ pub(crate) struct NodeConnection {
     server_hello: ServerHello,
     extensions: Extensions,
     has_calls_in_sessions: bool,
+    #[cfg_attr(
+        not(feature = "typed"),
+        expect(dead_code, reason = "only a typed client has positions")
+    )]
+    has_positions: bool,
     state: Mutex<State>,
     outgoing_ready: Notify,
     /// Notified when a request is sent while no other waits for a response.
@@ -72,7 +77,8 @@ impl NodeConnection {
     /// followed the hello of the node.
     pub(crate) fn start(
         connection: quinn::Connection,
-        (server_hello, extensions, has_calls_in_sessions): (ServerHello, Extensions, bool),
+        (server_hello, extensions): (ServerHello, Extensions),
+        [has_calls_in_sessions, has_positions]: [bool; 2],
         (send, receive): (SendStream, RecvStream),
         reader: FrameReader,
     ) -> Arc<Self> {
@@ -89,6 +95,7 @@ impl NodeConnection {
             server_hello,
             extensions,
             has_calls_in_sessions,
+            has_positions,
         });
         tokio::spawn(write(Arc::clone(&connection), send));
         tokio::spawn(read(Arc::clone(&connection), receive, reader));
@@ -173,6 +180,11 @@ impl NodeConnection {
         self.has_calls_in_sessions
     }
 
+    #[cfg(feature = "typed")]
+    pub(crate) const fn has_positions(&self) -> bool {
+        self.has_positions
+    }
+
     /// What the node supports in addition to its version.
     pub(crate) const fn extensions(&self) -> Extensions {
         self.extensions
@@ -197,6 +209,14 @@ impl NodeConnection {
         let Ok(_permit) = self.in_flight.acquire().await else {
             return Err(RequestError::NotSent(self.loss_reason()));
         };
+        self.request_beyond_limit(body).await
+    }
+
+    /// As [`Self::request`], for one that does not count for the node's limit of requests in flight.
+    pub(crate) async fn request_beyond_limit(
+        &self,
+        body: &(impl Serialize + Sync),
+    ) -> Result<(Response, Bytes), RequestError> {
         let (response, pending) = {
             let (sender, response) = oneshot::channel();
             (response, self.enqueue(body, sender)?)

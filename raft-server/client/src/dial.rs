@@ -191,7 +191,9 @@ impl Dialler {
         let port = PortWatch::new(&self.network, connection.remote_address()).with_routes(routes);
         let connection = NodeConnection::start(
             connection.clone(),
-            (server_hello, extensions, Extensions::has_sessions::<ServerHello>(&frame)),
+            (server_hello, extensions),
+            [Extensions::has_sessions::<ServerHello>, Extensions::has_positions::<ServerHello>]
+                .map(|has| has(&frame)),
             (send, receive),
             reader,
         );

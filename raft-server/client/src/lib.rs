@@ -43,6 +43,8 @@ mod contenders;
 mod dial;
 mod error;
 mod exchange;
+#[cfg(feature = "typed")]
+mod follower;
 mod handle;
 mod inbox;
 mod keep_alive;
@@ -73,6 +75,8 @@ mod watch_task;
 pub use config::{ClientConfig, Retry};
 pub use contenders::Observer;
 pub use error::{Error, Loss};
+#[cfg(feature = "typed")]
+pub use follower::Follower;
 pub use handle::{Client, Read, Revisioned};
 pub use keep_alive::KeepAlive;
 pub use leases::Lease;

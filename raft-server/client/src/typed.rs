@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_server_node::typed::{RequestTypes, decode, encode};
-use raft_server_protocol::commands::{Outcome, StoreRefusal};
+use raft_server_protocol::commands::{Outcome, SessionSerial, StoreRefusal};
 use raft_server_protocol::wire::{
     Consistency, NO_SESSIONS, Response, ResponseBody, TYPED_VARIANT, TypedRequest,
 };
@@ -43,18 +43,8 @@ impl<M: RequestTypes> TypedClient<M> {
     /// After [`Error::Unknown`] it may have been executed, and after [`Error::OutputNotKept`] or [`Error::Failed`] it was. A
     /// further call is another command.
     pub async fn propose(&self, command: &M::Command) -> Result<M::Output, Error> {
-        let (caller, command) = (&self.0.caller, encoded(command)?);
-        let request = |session| TypedRequest::Command(session, command.clone());
-        if caller.retry() == Retry::ExactlyOnce {
-            let send = |id, deadline| {
-                caller.call(Target::Leader, request(Some(id)), RetrySafety::Deduplicated, deadline)
-            };
-            match in_session(caller, send).await {
-                Err(Error::Invalid { reason }) if reason == NO_SESSIONS => {}
-                output => return decoded(&output?),
-            }
-        }
-        self.call(Target::Leader, request(None), RetrySafety::Unsafe).await
+        let command = encoded(command)?;
+        decoded(&self.execute(|session| TypedRequest::Command(session, command.clone())).await?)
     }
 
     /// Answers a query linearizably.
@@ -84,6 +74,26 @@ impl<M: RequestTypes> TypedClient<M> {
     /// [`Error::Invalid`] if a member is down or lacks that version.
     pub async fn upgrade(&self) -> Result<u32, Error> {
         self.call(Target::Leader, TypedRequest::Upgrade, RetrySafety::Idempotent).await
+    }
+
+    /// Sends a command, in a session if the cluster has them.
+    pub(crate) async fn execute<T, E: Exchange<Result = Result<T, StoreRefusal>>>(
+        &self,
+        request: impl Fn(Option<SessionSerial>) -> E,
+    ) -> Result<T, Error> {
+        let caller = &self.0.caller;
+        if caller.retry() == Retry::ExactlyOnce {
+            let send = |id, deadline| {
+                caller.call(Target::Leader, request(Some(id)), RetrySafety::Deduplicated, deadline)
+            };
+            match in_session(caller, send).await {
+                Err(Error::Invalid { reason }) if reason == NO_SESSIONS => {}
+                output => return output,
+            }
+        }
+        let once =
+            caller.call(Target::Leader, request(None), RetrySafety::Unsafe, caller.deadline());
+        once.await?.0.map_err(Error::Refused)
     }
 
     async fn call<T: DeserializeOwned>(
@@ -127,11 +137,11 @@ impl Exchange for TypedRequest {
     }
 }
 
-fn encoded(request: &impl serde::Serialize) -> Result<Bytes, Error> {
+pub(crate) fn encoded(request: &impl serde::Serialize) -> Result<Bytes, Error> {
     encode(request).map_err(|error| Error::Invalid { reason: error.to_string() })
 }
 
-fn decoded<T: DeserializeOwned>(result: &[u8]) -> Result<T, Error> {
+pub(crate) fn decoded<T: DeserializeOwned>(result: &[u8]) -> Result<T, Error> {
     decode(result).map_err(|error| Error::Failed {
         reason: format!("the request was executed, but this client {error}"),
     })

@@ -17,8 +17,8 @@ use super::error::ConnectionError;
 const TARGET: &str = "raft_server::kv::client_api::accept";
 
 /// The most time that a handshake may take.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-const TOO_MANY: &str = "too many clients are connected";
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const TOO_MANY: &str = "too many clients are connected";
 
 /// Accepts connections until `stop` changes or the endpoint is closed. Runs on the thread of the
 /// handshakes.

@@ -48,6 +48,11 @@ type Hello = (SendStream, RecvStream, FrameReader, Extensions);
 pub trait Application: Send + Sync {
     /// Serves a client with [`Accepted::serve`].
     fn serve<'a>(&'a self, accepted: Accepted<'a>) -> BoxFuture<'a, Result<(), ConnectionError>>;
+
+    /// Whether it serves a [`PositionedRequest`](raft_server_protocol::wire::PositionedRequest). By default it does not.
+    fn has_positions(&self) -> bool {
+        false
+    }
 }
 
 /// The connection of an authenticated client, after the hello exchange.
@@ -62,7 +67,7 @@ pub struct Accepted<'a> {
     context: &'a Context,
     buffers: BufferSizes,
     hello: Hello,
-    stop: watch::Receiver<bool>,
+    pub(crate) stop: watch::Receiver<bool>,
 }
 
 /// Serves a client until it closes the connection or the node stops.
@@ -75,7 +80,7 @@ pub(super) async fn serve(
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), ConnectionError> {
     let exchanged = tokio::select! {
-        exchanged = timeout(HELLO_TIMEOUT, exchange_hellos(connection, context, buffers)) => exchanged,
+        exchanged = timeout(HELLO_TIMEOUT, exchange_hellos(connection, context, application, buffers)) => exchanged,
         () = stop_requested(&mut stop) => return Ok(()),
     };
     let (hello, selected) = match exchanged {
@@ -133,6 +138,7 @@ async fn stop_requested(stop: &mut watch::Receiver<bool>) {
 async fn exchange_hellos(
     connection: &Connection,
     context: &Context,
+    application: &dyn Application,
     buffers: BufferSizes,
 ) -> Result<Option<(Hello, Selected)>, ConnectionError> {
     let Ok((mut send, mut receive)) = connection.accept_bi().await else { return Ok(None) };
@@ -162,7 +168,12 @@ async fn exchange_hellos(
             )?;
         }
         (Some(_), None) if Extensions::has_sessions::<ClientHello>(&frame) => {
-            write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS))?;
+            let hello = (&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS);
+            if application.has_positions() {
+                write_frame(&mut out, &(hello, Extensions::POSITIONS))?;
+            } else {
+                write_frame(&mut out, &hello)?;
+            }
         }
         (Some(_), None) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
         (None, None) => write_frame(&mut out, &server_hello)?,
@@ -193,13 +204,13 @@ impl RequestStream<'_> {
         stop: &mut watch::Receiver<bool>,
     ) -> Result<(), ConnectionError> {
         let BufferSizes { requests_max, request_bytes_max, .. } = self.buffers;
-        let has_room = |count, bytes| count < requests_max as usize && bytes < request_bytes_max;
+        let has_room = |(count, bytes)| count < requests_max as usize && bytes < request_bytes_max;
 
         let mut open = !*stop.borrow();
         let mut stopping = pin!(stop_requested(stop));
         loop {
             while open
-                && has_room(in_flight.count(), in_flight.bytes())
+                && has_room(in_flight.limited())
                 && let Some((frame, space)) = incoming.next()?
             {
                 in_flight.add(&frame, space)?;
@@ -208,7 +219,7 @@ impl RequestStream<'_> {
             if !open && in_flight.count() == 0 {
                 return Ok(());
             }
-            let is_below_limits = has_room(in_flight.count(), in_flight.bytes());
+            let is_below_limits = has_room(in_flight.limited());
             if !is_below_limits {
                 incoming.pause();
             }

@@ -24,6 +24,12 @@ pub trait Requests: Send {
 
     /// Makes progress, and adds the requests that it has served. It waits while there are none, and may be dropped.
     fn advance(&mut self, served: &mut VecDeque<Served>) -> impl Future<Output = ()> + Send;
+
+    /// The number and the bytes of the requests that wait for a change. A budget bounds them, instead of the limits of the
+    /// connection. By default there are none.
+    fn waits(&self) -> (usize, usize) {
+        (0, 0)
+    }
 }
 
 /// A served request.
@@ -63,9 +69,10 @@ impl<R: Requests> InFlight<R> {
         self.count
     }
 
-    /// The size of the requests that have no space of their own.
-    pub(super) const fn bytes(&self) -> usize {
-        self.bytes
+    /// What counts for the limits: the number of requests, and the size of those that have no space of their own.
+    pub(super) fn limited(&self) -> (usize, usize) {
+        let (count, bytes) = self.requests.waits();
+        (self.count - count, self.bytes - bytes)
     }
 
     /// The next request that is served. Loses nothing if it is dropped.

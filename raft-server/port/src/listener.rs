@@ -50,8 +50,8 @@ pub struct Port {
     address: SocketAddr,
     context: Arc<Context>,
     stopping: watch::Sender<bool>,
-    /// The task that follows the free space of the disk.
-    space_watch: Option<AbortHandle>,
+    /// One follows the free space of the disk, and one may serve a further listener.
+    tasks: Vec<AbortHandle>,
 }
 
 impl Port {
@@ -99,12 +99,12 @@ impl Port {
             endpoint.as_ref().map_or(Ok(config.listen), Endpoint::local_addr).map_err(listen)?;
         let (subject, application, started) = start_application();
         let (stopping, stop) = watch::channel(false);
-        let mut space_watch = None;
+        let mut tasks = Vec::new();
         if let Subject::Node(admin) = &subject {
-            space_watch = config.space.clone().map(|space| {
+            tasks.extend(config.space.clone().map(|space| {
                 tokio::spawn(redirect_while_short_of_space(space, admin.node.clone()))
                     .abort_handle()
-            });
+            }));
             admin.node.add_insight(Arc::new(if admin.node.is_witness() {
                 Advice::Witness
             } else if config.is_open {
@@ -123,7 +123,16 @@ impl Port {
             ));
             info!(target: TARGET, %address, "listening for clients");
         }
-        Ok((Self { endpoint, address, context, stopping, space_watch }, started))
+        Ok((Self { endpoint, address, context, stopping, tasks }, started))
+    }
+
+    /// Serves a further listener, which shares the limit of connections and the shutdown.
+    pub(crate) fn add_listener<F: Future<Output = ()> + Send + 'static>(
+        &mut self,
+        serve: impl FnOnce(Arc<Context>, watch::Receiver<bool>) -> F,
+    ) {
+        let served = serve(Arc::clone(&self.context), self.stopping.subscribe());
+        self.tasks.push(tokio::spawn(served).abort_handle());
     }
 
     /// The address at which it listens.
@@ -163,9 +172,7 @@ impl Port {
             endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
         }
         self.context.subject.saves().end();
-        if let Some(space_watch) = &self.space_watch {
-            space_watch.abort();
-        }
+        self.tasks.iter().for_each(AbortHandle::abort);
     }
 }
 

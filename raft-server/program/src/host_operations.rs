@@ -7,7 +7,7 @@ use raft_core::GroupId;
 use raft_server_operations::process::exit::Failure;
 use raft_server_protocol::program_name::PROGRAM;
 
-use crate::typed::adapted;
+use crate::help::named;
 use crate::verbs::{HostVerb, exit_code};
 use crate::{cert, operation};
 
@@ -38,7 +38,7 @@ impl HostOperations {
     #[must_use]
     pub fn main(name: &'static str) -> ExitCode {
         PROGRAM.set(name);
-        let command = adapted(Self::augment_args(Command::new(name)));
+        let command = named(Self::augment_args(Command::new(name)));
         operation::main(
             command.mut_subcommand("log-level", |it| it.hide(true)),
             |parsed: Self, _, _| parsed.run(),

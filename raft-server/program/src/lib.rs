@@ -14,6 +14,7 @@ pub mod config_args;
 mod data_dir_args;
 mod dev;
 pub mod duration_args;
+mod help;
 mod host_operations;
 mod init;
 mod log;

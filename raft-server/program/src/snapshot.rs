@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use raft_server_operations::server::restore::ClusterIdRule;
 
 use crate::config_args::ConfigArgs;
+use crate::help::of_key_value;
 use crate::output::Format;
 use crate::term_floor_args::TermFloorArgs;
 use crate::verbs;
@@ -13,15 +14,18 @@ use crate::verbs;
 /// The commands on snapshots.
 #[derive(Subcommand, Debug)]
 pub(crate) enum SnapshotCommand {
-    /// Save the state of a running node to a file (for etcd's tools, use `etcdctl snapshot save`)
-    #[command(after_help = verbs::EXIT_CODES)]
+    #[command(about = format!("Save the state of a running node to a file{}", of_key_value(FOR_ETCD)))]
+    #[command(after_help = verbs::exit_codes())]
     Save(Box<verbs::SaveArgs>),
-    /// Verify a saved snapshot, or a file of `etcdctl snapshot save`, and show what it contains
+    #[command(about = format!("Verify a saved snapshot,{} and show what it contains", of_key_value(" or a file of `etcdctl snapshot save`,")))]
     Status(StatusArgs),
     /// Make the data directory of a member of a new cluster out of a saved snapshot
     #[command(after_help = RESTORE_HELP)]
     Restore(Box<RestoreArgs>),
 }
+
+/// Ends the help of the commands that save a snapshot.
+pub(crate) const FOR_ETCD: &str = " (for etcd's tools, use `etcdctl snapshot save`)";
 
 /// How a cluster is restored.
 const RESTORE_HELP: &str = "\
@@ -47,7 +51,7 @@ pub struct RestoreArgs {
     same_cluster_id: bool,
     /// Revisions to skip, the same number for each member. Clients may remember revisions that were written after
     /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, hide = crate::help::is_service())]
     pub bump_revision: u64,
     /// The term floor of the new cluster.
     #[command(flatten)]

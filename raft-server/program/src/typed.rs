@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Arg, Args, Command, FromArgMatches, Subcommand};
+use clap::{Args, Command, FromArgMatches, Subcommand};
 use raft_server_client::{Error, TypedClient};
 use raft_server_node::BoxError;
 use raft_server_node::typed::{RequestTypes, Versioned};
@@ -15,24 +15,12 @@ use raft_server_operations::server::{Running, Surroundings};
 use raft_server_protocol::program_name::PROGRAM;
 use serde_json::json;
 
+use crate::help::{named, with_help_of};
 use crate::operation::{Invocation, Operation, main};
 use crate::output::{Format, Printer, print_json, print_text, show, written};
 use crate::product::Product;
 use crate::snapshot::RestoreArgs;
 use crate::verbs::{ConnectionArgs, Ended, VerbError, exit_code};
-
-/// Flags of the key-value server, beside its settings.
-const OF_KEY_VALUE: [&str; 5] = ["bump_revision", "demo", "etcd_port", "password", "user"];
-
-/// Parts of the help that are left out, as are further sentences about etcd.
-const ABOUT_KEYS: [&str; 6] = [
-    " (for etcd's tools, use `etcdctl snapshot save`)",
-    " or a file of `etcdctl snapshot save`,",
-    ", like etcd's --initial-cluster-token",
-    " of etcd's",
-    "keys and values in ",
-    "  3  `get` found no such key, or the comparisons of `txn` were false\n",
-];
 
 /// The operations of a [`Service`]. Flatten them into your subcommands, and pass those to [`with_operations`].
 #[derive(Subcommand, Debug)]
@@ -73,7 +61,7 @@ pub fn run<M: Versioned, Own: Subcommand>(
     let version = service.declared_version().map(|own| format!("{own} (raft-server {of_library})"));
     let version = version.unwrap_or(of_library).leak();
     let own = Own::augment_subcommands(Command::new(name).version(&*version));
-    let flags = adapted(ConnectionArgs::augment_args(Command::new(name)));
+    let flags = named(ConnectionArgs::augment_args(Command::new(name)));
     let own = own
         .mut_subcommands(|it| it.args(flags.get_arguments().map(|flag| flag.clone().global(true))));
     let about = own.get_about().cloned().unwrap_or_default();
@@ -101,10 +89,15 @@ pub fn with_operations(name: &'static str, all: Command) -> Command {
     assert!(name.bytes().all(is_plain), "name the program with letters, digits, `-` and `_`");
     PROGRAM.set(name);
     let mut taken = std::collections::BTreeSet::new();
+    // `all` was made before the program had its name.
+    let operations = Operations::augment_subcommands(Command::new(name));
     all.mut_subcommands(|command| {
         let name = command.get_name();
         assert!(taken.insert(name.to_owned()), "`{name}` is an operation: rename your subcommand");
-        if Operations::has_subcommand(name) { adapted(command) } else { command }
+        match operations.find_subcommand(name) {
+            Some(operation) => named(with_help_of(operation, command)),
+            None => command,
+        }
     })
 }
 
@@ -148,31 +141,6 @@ impl ConnectionArgs {
     }
 }
 
-/// With the name of this program, and without what only the key-value server has.
-pub(crate) fn adapted(command: Command) -> Command {
-    let flag = |mut arg: Arg| {
-        let (id, variable) = (arg.get_id().as_str(), arg.get_env().unwrap_or_default());
-        let is_setting = variable.to_string_lossy().starts_with("RAFT_SERVER_");
-        if OF_KEY_VALUE.contains(&id) || is_setting && !ProgramKind::Typed.has(id) {
-            return arg.hide(true);
-        }
-        if let [default] = arg.get_default_values() {
-            arg = arg.clone().default_value(&*reworded(default.display()).leak());
-        }
-        arg.get_help().map(reworded).into_iter().fold(arg, Arg::help)
-    };
-    let command =
-        command.get_after_help().map(reworded).into_iter().fold(command, Command::after_help);
-    let command = command.get_about().map(reworded).into_iter().fold(command, Command::about);
-    command.mut_args(flag).mut_subcommands(adapted)
-}
-
-fn reworded(text: impl ToString) -> String {
-    let text = ABOUT_KEYS.iter().fold(text.to_string(), |text, part| text.replace(part, ""));
-    let text: String = text.split_inclusive(". ").filter(|it| !it.contains("etcd")).collect();
-    PROGRAM.named_in(&text.replace("key-value store", "state machine"))
-}
-
 impl<M: Versioned> Product for Service<M> {
     type Storage = Self;
 
@@ -214,25 +182,5 @@ impl<M: Versioned> Product for Service<M> {
         }
         let next = "restore the other members from the same file, then start all of them";
         print_text(&format!("{data_dir} holds the state after entry {last}; {next}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn help(mut command: Command) -> String {
-        let own = command.render_long_help().to_string();
-        command.get_subcommands().cloned().map(help).chain([own]).collect()
-    }
-
-    #[test]
-    fn help_of_a_service_does_not_speak_of_the_key_value_server() {
-        let all = Operations::augment_subcommands(Command::new("queue"));
-        let (before, after) = (help(all.clone()), help(adapted(all)));
-        for word in ["etcd", "key-value", "`txn`", "--quota-bytes"] {
-            assert!(before.contains(word) && !after.contains(word), "{word}: {after}");
-        }
-        assert!(after.contains("Verify a saved snapshot, and show"));
     }
 }

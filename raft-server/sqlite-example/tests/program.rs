@@ -50,3 +50,27 @@ fn table_of_the_program_is_written_documented_checked_and_passed_on() {
     let further = std::fs::read_to_string(file(2)).unwrap();
     assert!(further.contains("[sqlite-example]\nclock_seconds = 5\n"), "{further}");
 }
+
+#[test]
+fn help_of_a_service_does_not_speak_of_the_key_value_server() {
+    let (mut pending, mut all) = (vec![String::new()], String::new());
+    while let Some(command) = pending.pop() {
+        let (_, help) = run(Path::new("."), &format!("{command}--help"));
+        let listed = help
+            .lines()
+            .skip_while(|it| *it != "Commands:")
+            .skip(1)
+            .take_while(|it| !it.is_empty());
+        let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        pending.extend(
+            names.filter(|it| !["", "help"].contains(it)).map(|it| format!("{command}{it} ")),
+        );
+        all += &help;
+    }
+    for word in
+        ["etcd", "key-value", "`txn`", "--quota-bytes", "--demo", "--bump-revision", "raft-server "]
+    {
+        assert_eq!(all.lines().find(|line| line.contains(word)), None, "{word}");
+    }
+    assert!(all.contains("Verify a saved snapshot, and show") && all.contains("--listen-json"));
+}

@@ -40,6 +40,8 @@ pub struct Config {
     pub is_forced: bool,
     /// Whether the node exits when a member has forced a new cluster without it, as with etcd's flags.
     pub exits_if_left_behind: bool,
+    /// The address of the JSON port, if it is open.
+    pub(crate) listen_json: Option<SocketAddr>,
     /// The settings of the program, if the file has any.
     pub(crate) program_table: Option<ProgramTable>,
     /// Whether the node begins no history.

@@ -1,5 +1,7 @@
 //! The settings that only one kind of program has.
 
+use raft_server_protocol::program_name::PROGRAM;
+
 use super::log_store::LogStoreKind;
 use super::settings::{OF_ONE_KIND, Settings};
 
@@ -14,6 +16,12 @@ pub enum ProgramKind {
 }
 
 impl ProgramKind {
+    /// The kind of this process: only `raft-server` has no [name of its own](PROGRAM).
+    #[must_use]
+    pub fn of_process() -> Self {
+        if PROGRAM.chosen().is_some() { Self::Typed } else { Self::KeyValue }
+    }
+
     /// Whether the program has this setting.
     #[must_use]
     pub fn has(self, key: &str) -> bool {
@@ -23,7 +31,9 @@ impl ProgramKind {
     /// Fills in the defaults of this kind, or names what is set for the other kind.
     pub(super) fn adapt(self, settings: &mut Settings) -> Result<(), String> {
         if let Some(key) = settings.given().find(|key| !self.has(key)) {
-            return Err(format!("only the key-value server has the setting {key}: remove it"));
+            let other =
+                if self == Self::Typed { "the key-value server" } else { "a typed service" };
+            return Err(format!("only {other} has the setting {key}: remove it"));
         }
         let mut roles = settings.roles.iter().flat_map(|roles| &roles.0);
         let (is_wrong, rights) = match self {

@@ -34,7 +34,8 @@ use super::quantity::{Size, Span};
 use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
 
-/// Declares the settings. A key `a_b` is also the flag `--a-b`. Only the key-value server has one that is `for KeyValue`.
+/// Declares the settings. A key `a_b` is also the flag `--a-b`. Only that kind of program has one that is `for KeyValue` or
+/// `for Typed`.
 macro_rules! settings {
     ($($group:literal {
         $(
@@ -55,6 +56,7 @@ macro_rules! settings {
                     value_name = Kind::$kind.value_name(),
                     help = help(stringify!($key)),
                     help_heading = $group,
+                    hide = !ProgramKind::of_process().has(stringify!($key)),
                     $($($argument)*)?
                 )]
                 #[doc = concat!("The setting `", stringify!($key), "`.")]
@@ -126,11 +128,11 @@ settings! {
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         bootstrap: bool, "RAFT_SERVER_BOOTSTRAP", Boolean, value(bool::default()), "-";
         /// Let a majority of `members` elect the first leader. Otherwise the first election needs every member.
-        /// `raft-server etcd` turns this on by default. The risk is that a majority that has lost its data starts a
-        /// second cluster. Within its first hour, that cluster stops if it meets a member of the original cluster.
+        /// The risk is that a majority that has lost its data starts a second cluster.
+        /// Within its first hour, that cluster stops if it meets a member of the original cluster.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         majority_bootstrap: bool, "RAFT_SERVER_MAJORITY_BOOTSTRAP", Boolean, value(bool::default()), "-";
-        /// A name for this installation, like etcd's `--initial-cluster-token`. A new cluster keeps running when it
+        /// A name for this installation. A new cluster keeps running when it
         /// meets a member of an earlier cluster that recorded a different token. Use a new token whenever you rebuild a
         /// cluster.
         cluster_token: String, "RAFT_SERVER_CLUSTER_TOKEN", Name, text("none"), "-";
@@ -176,8 +178,11 @@ settings! {
         /// The addresses that serve the pages of `listen_http` with TLS. They use the certificate and the CAs of the etcd
         /// port. With `etcd_security = "mutual-tls"`, every client needs a certificate, including probes.
         listen_https for KeyValue: List, "RAFT_SERVER_LISTEN_HTTPS", List, value("off"), "addresses (IP:PORT), or `off`; needs the etcd port";
-        /// Make `/readyz` run all of etcd's checks. A learner is then not ready, and `/readyz` on the HTTP port
-        /// performs a linearizable read.
+        /// The address to listen on for commands, queries and waits as JSON over HTTPS, or `off`. Clients need the same
+        /// certificates and roles as at the client port. They check that this node's certificate has their host for it.
+        listen_json for Typed: String, "RAFT_SERVER_LISTEN_JSON", Address, value("off"), "an address or `off`";
+        /// Make `/readyz` run all checks. A learner is then not ready, and `/readyz` on the HTTP port performs a
+        /// linearizable read.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         strict_readiness: bool, "RAFT_SERVER_STRICT_READINESS", Boolean, value(bool::default()), "-";
         /// The address to listen on for etcd clients (TCP), or `off`. Enabling this port upgrades the store's format
@@ -415,7 +420,7 @@ settings! {
             value(Size(0)), "0 or more; a quota needs the etcd port";
     }
     "Log compaction and snapshots" {
-        /// How many entries log compaction keeps after their effects are durable in the key-value store. They let a
+        /// How many entries log compaction keeps after their effects are durable in the state machine. They let a
         /// follower that was briefly down catch up without a snapshot.
         compaction_kept_entries: u64, "RAFT_SERVER_COMPACTION_KEPT_ENTRIES", Number,
             |raft: &RaftSettings| given(raft.compaction.kept_entries_max), "0 or more";
@@ -448,12 +453,12 @@ settings! {
         /// again.
         limit_identity_request_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_REQUEST_BYTES", Bytes,
             value(Size(IDENTITY_REQUEST_BYTES_MAX_DEFAULT as u64)), "1 or more";
-        /// The memory for keys and values in one connection's responses, from when a response is built until the client
-        /// has received it. At this limit, the connection's further requests wait. On the etcd port, small responses
-        /// and streams may use the same amount again, and reads first draw on half of `limit_identity_response_bytes`.
+        /// The memory for one connection's responses, from when a response is built until the client
+        /// has received it. At this limit, the connection's further requests wait. Small responses and streams
+        /// may use the same amount again, and first draw on half of `limit_identity_response_bytes`.
         limit_connection_response_bytes: Size, "RAFT_SERVER_LIMIT_CONNECTION_RESPONSE_BYTES", Bytes,
             value(Size(CONNECTION_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";
-        /// The memory for keys and values in responses, shared by all connections whose certificates name the same
+        /// The memory for responses, shared by all connections whose certificates name the same
         /// client. Set it to several times `limit_connection_response_bytes`.
         limit_identity_response_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_RESPONSE_BYTES", Bytes,
             value(Size(IDENTITY_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";

@@ -4,10 +4,11 @@ mod metrics;
 mod observed;
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use raft_core::ports::{SnapshotReader, SnapshotStore, StateMachine, StorageFailure};
 use raft_core::{ClusterId, Identity, LogIndex, Term};
 use raft_server_node::BoxError;
@@ -18,6 +19,7 @@ use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::FileSnapshotStore;
 use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage};
 use serde::de::DeserializeOwned;
+use tokio::net::TcpListener;
 
 pub(crate) use self::metrics::without_end;
 use self::observed::ObservedService;
@@ -242,10 +244,11 @@ impl<M: Versioned> Service<M> {
             node.builder = node.builder.managed(machine.cluster(config.cluster));
             Ok((node, ()))
         };
+        let json = OptionFuture::from(config.listen_json.map(bind_json)).await.transpose()?;
         let started = server::start(&config, around, open, |port, node, (), _| {
             let machine = (self.adjust)(TypedHandle::new(node.clone()), &config.data_dir);
-            let opened =
-                Port::typed(port, machine.clone(), config.roles.clone(), self.authorize.clone());
+            let (roles, authorize) = (config.roles.clone(), self.authorize.clone());
+            let opened = Port::typed_with_json(port, machine.clone(), roles, authorize, json);
             let (port, monitor) = opened.map_err(|error| client_api_failure(&error))?;
             let observed = ObservedService {
                 node: node.clone(),
@@ -276,7 +279,7 @@ impl<M: Versioned> Service<M> {
     ) -> Result<(u32, Option<ClusterId>), BoxError> {
         let (mut machine, last) = (self.managed(scratch)?, backup.metadata().last);
         let size_bytes = backup.metadata().size_bytes;
-        check_unused(&mut machine)?;
+        check_unused(machine.applied())?;
         machine
             .restore(last, &mut ShownSource::new("verifying", backup, size_bytes))
             .map_err(|error| format!("{error}; or it is the backup of another program"))?;
@@ -299,7 +302,7 @@ impl<M: Versioned> Service<M> {
         restore::check_space(config, beginning.size_bytes)?;
         restore::create(&config.data_dir, |draft| {
             (self.open)(&config.data_dir)
-                .and_then(|mut it| check_unused(&mut it))
+                .and_then(|mut it| check_unused(it.open_managed()))
                 .map_err(failure)?;
             let verified = self.verify(&mut *backup, draft).map_err(|error| unusable(file, &error));
             std::fs::remove_dir_all(draft).map_err(failure)?;
@@ -356,7 +359,7 @@ impl<M: Versioned> Storage for Service<M> {
     }
 
     fn applied(&self, data_dir: &Path, _: Identity) -> Result<LogIndex, Failure> {
-        (self.open)(data_dir).map_err(failure)?.applied().map_err(failure)
+        (self.open)(data_dir).map_err(failure)?.open_managed().map_err(failure)
     }
 
     fn check(&self, data_dir: &Path, _: &Identity) -> Result<(), Failure> {
@@ -369,14 +372,20 @@ impl<M: Versioned> Storage for Service<M> {
     }
 }
 
+async fn bind_json(address: SocketAddr) -> Result<TcpListener, Failure> {
+    TcpListener::bind(address).await.map_err(|error| {
+        Failure::new(Exit::Port, format!("cannot listen at {address} (listen_json): {error}"))
+    })
+}
+
 /// With it, programs refuse each other's directories.
 fn mark(data_dir: &Path) -> IdentityFile {
     IdentityFile::new(&data_dir.join(STORE_DIRECTORY), server::TYPED_STORE, 1)
 }
 
-fn check_unused(machine: &mut impl StateMachine) -> Result<(), BoxError> {
+fn check_unused(applied: Result<LogIndex, StorageFailure>) -> Result<(), BoxError> {
     let text = "the state machine has data: use a new data directory, and keep all its files within the directory that it gets";
-    if machine.applied()? == LogIndex::ZERO { Ok(()) } else { Err(text.into()) }
+    if applied? == LogIndex::ZERO { Ok(()) } else { Err(text.into()) }
 }
 
 fn failure(error: impl Into<BoxError>) -> Failure {

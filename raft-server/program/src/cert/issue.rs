@@ -60,7 +60,7 @@ pub(crate) struct NodeArgs {
     /// The id of the node
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
-    /// Host names and IP addresses of the node, separated by commas. Only clients of etcd check them
+    /// Host names and IP addresses of the node, separated by commas. Only clients over TCP check them
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     host: Vec<Host>,
     /// The directory for node.pem and node.key [default: node-ID]

@@ -37,7 +37,7 @@ pub(crate) struct DevArgs {
     #[arg(long)]
     no_restart: bool,
     /// First show that a write survives a crash of the leader
-    #[arg(long)]
+    #[arg(long, hide = crate::help::is_service())]
     demo: bool,
     /// Exit once the cluster is ready, after the demo if there is one
     #[arg(long)]

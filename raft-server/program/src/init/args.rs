@@ -9,12 +9,15 @@ use clap::Args;
 use raft_server_operations::certificates::Host;
 use raft_server_operations::certificates::lifetime::Lifetime;
 
+use crate::help::is_service;
+
 /// The flags that describe a new cluster. A further node has these settings from a member.
-const OF_NEW_CLUSTER: [&str; 8] = [
+const OF_NEW_CLUSTER: [&str; 9] = [
     "nodes",
     "out",
     "http",
     "etcd_port",
+    "json_port",
     "peer_port",
     "client_port",
     "data_dir",
@@ -37,8 +40,11 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8080")]
     pub(super) http: Http,
     /// Serve clients of etcd at this port (TCP), usually 2379
-    #[arg(long, value_name = "PORT")]
+    #[arg(long, value_name = "PORT", hide = is_service())]
     pub(super) etcd_port: Option<NonZeroU16>,
+    /// Serve commands, queries and waits as JSON over HTTPS at this port (TCP)
+    #[arg(long, value_name = "PORT", hide = !is_service())]
+    pub(super) json_port: Option<NonZeroU16>,
     /// The port for the other nodes (UDP and TCP)
     #[arg(long, value_name = "PORT", default_value = "7000")]
     pub(super) peer_port: NonZeroU16,

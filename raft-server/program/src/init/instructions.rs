@@ -28,7 +28,7 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
         "\n1. Install {PROGRAM} on each machine, and open UDP and TCP {} and {}",
         args.peer_port, args.client_port
     );
-    text.extend(args.etcd_port.map(|port| format!(", and TCP {port}")));
+    text.extend(args.etcd_port.or(args.json_port).map(|port| format!(", and TCP {port}")));
     text += ".\n\n2. Copy each directory to its machine and start the node. The first leader needs all of them.\n";
     for (id, host) in args.members() {
         let command = install_command(&args.out.join(format!("node-{id}")), (id, host));

@@ -65,6 +65,16 @@ impl InitArgs {
         if self.etcd_port.is_some_and(|port| self.http.port() == Some(port.get())) {
             return Err("--etcd-port and the port of --http must differ".to_owned());
         }
+        let others = [self.http.port(), Some(self.peer_port.get()), Some(self.client_port.get())];
+        match self.json_port {
+            Some(_) if !self.is_typed => {
+                return Err("--json-port is for a typed service: use --etcd-port".to_owned());
+            }
+            Some(port) if others.contains(&Some(port.get())) => {
+                return Err("--json-port must differ from the other ports".to_owned());
+            }
+            Some(_) | None => {}
+        }
         if self.data_dir.is_empty() {
             return Err("--data-dir is empty".to_owned());
         }
@@ -108,6 +118,7 @@ impl InitArgs {
             if let Http::Port(port) = self.http { bound(port) } else { self.http.to_string() },
         ));
         listen.extend(self.etcd_port.map(|port| ("etcd", bound(port))));
+        listen.extend(self.json_port.map(|port| ("json", bound(port))));
         let mut text = format!(
             "# Node {id}, at {host}. `{PROGRAM} config reference` describes all settings.\n\
              cluster_id = \"{cluster}\"\nnode_id = {id}\ndata_dir = {}\n\n",

@@ -110,16 +110,18 @@ impl Template {
         // A port that was bound to one address is not opened at all of them without need.
         let own =
             if let (None, Host::Address(address)) = (listen, host) { *address } else { bound };
-        let etcd =
-            settings.get("listen_etcd").and_then(|it| it.as_str()?.parse::<SocketAddr>().ok());
+        let [etcd, json] = ["listen_etcd", "listen_json"]
+            .map(|key| settings.get(key).and_then(|it| it.as_str()?.parse::<SocketAddr>().ok()));
         let of_machine =
             |ip: IpAddr| !ip.is_unspecified() && (!ip.is_loopback() || ip == earlier.peer.ip());
         let moved = |it: &SocketAddr| {
             if of_machine(it.ip()) { SocketAddr::new(own, it.port()) } else { *it }
         };
-        for (key, addresses) in
-            [("listen_http", &earlier.http[..]), ("listen_etcd", etcd.as_slice())]
-        {
+        for (key, addresses) in [
+            ("listen_http", &earlier.http[..]),
+            ("listen_etcd", etcd.as_slice()),
+            ("listen_json", json.as_slice()),
+        ] {
             if addresses.iter().any(|it| of_machine(it.ip())) {
                 let mut texts: Vec<_> = addresses.iter().map(|it| moved(it).to_string()).collect();
                 texts.dedup();

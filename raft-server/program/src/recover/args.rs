@@ -42,7 +42,7 @@ pub(crate) struct RecoverArgs {
     #[arg(long)]
     force: bool,
     /// Revisions to skip: clients may have seen some that only the lost members had
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, hide = crate::help::is_service())]
     bump_revision: u64,
     #[command(flatten)]
     term_floor: TermFloorArgs,

@@ -15,6 +15,7 @@ use raft_transport_quic::tls::{TlsError, TlsLoader};
 use super::etcd_ports::{EtcdAdmin, LoginArgs, Named, OpenEtcd};
 use crate::client_file::{ClientFile, ClientFileError};
 use crate::duration_args::seconds_or_time;
+use crate::help::of_key_value;
 use crate::sourced::Sourced;
 
 /// The client file that `raft-server dev` writes by default.
@@ -35,8 +36,10 @@ pub struct ConnectionValues {
     /// Client file, as written by `raft-server init` or `dev` [default: raft-dev/client.toml]
     #[arg(long = "client", value_name = "FILE", env = "RAFT_CLIENT")]
     client_file: Option<PathBuf>,
-    /// Client addresses of the nodes, HOST:PORT, separated by commas. `status`, `may-stop`, `explain`, `backup`, `snapshot save` and
-    /// `record save` also take the URLs of etcd ports
+    #[arg(help = format!(
+        "Client addresses of the nodes, HOST:PORT, separated by commas{}",
+        of_key_value(". `status`, `may-stop`, `explain`, `backup`, `snapshot save` and `record save` also take the URLs of etcd ports")
+    ))]
     #[arg(id = ENDPOINTS, long, value_delimiter = ',', value_name = "ADDRESS", env = "RAFT_ENDPOINTS")]
     endpoints: Vec<String>,
     /// Certificates of the authorities (PEM)
@@ -64,7 +67,7 @@ pub enum ConnectionError {
     #[error(
         "no cluster is given: start one with `{PROGRAM} dev` in this directory, name a client \
          file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `{PROGRAM} init`, or set --endpoints, --cacert, --cert and --key{}",
-        about_etcd(
+        of_key_value(
             "; for a cluster that runs as etcd, give `status`, `explain`, `backup` or `record save` the --endpoints of etcdctl"
         )
     )]
@@ -77,7 +80,7 @@ pub enum ConnectionError {
     #[error(
         "`{0}` is not the address of a node: write HOST:PORT with the client port of the node, such as \
          10.0.0.1:7001. {note}",
-        note = about_etcd(NATIVE_ONLY)
+        note = of_key_value(NATIVE_ONLY)
     )]
     EtcdUrl(String),
     #[error(transparent)]
@@ -259,11 +262,6 @@ fn is_host(text: &str) -> bool {
         return inside.unwrap_or(text).parse::<Ipv6Addr>().is_ok();
     }
     !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '/')
-}
-
-/// Only `raft-server` has etcd ports.
-fn about_etcd(text: &str) -> &str {
-    if PROGRAM.chosen().is_some() { "" } else { text }
 }
 
 #[cfg(test)]

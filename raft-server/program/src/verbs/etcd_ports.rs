@@ -42,10 +42,10 @@ pub type Pending<'a, T> = BoxFuture<'a, Result<T, Error>>;
 )]
 pub struct LoginArgs {
     /// The user, as for etcdctl [default: ETCDCTL_USER]
-    #[arg(long, value_name = "NAME[:PASSWORD]")]
+    #[arg(long, value_name = "NAME[:PASSWORD]", hide = crate::help::is_service())]
     pub user: Option<String>,
     /// The user's password [default: ETCDCTL_PASSWORD]
-    #[arg(long, value_name = "PASSWORD")]
+    #[arg(long, value_name = "PASSWORD", hide = crate::help::is_service())]
     pub password: Option<String>,
 }
 

@@ -27,6 +27,7 @@ pub use cluster_args::ClusterArgs;
 pub use connection::{ConnectionArgs, ConnectionError, ConnectionValues};
 pub use etcd_ports::{EtcdAdmin, LoginArgs, Named, OpenEtcd, Pending};
 pub(crate) use hosts::HostVerb;
+pub(crate) use outcome::exit_codes;
 pub use outcome::{EXIT_CODES, Ended, VerbError, exit_code};
 pub use repeat::repeat;
 pub(crate) use snapshot::{SaveArgs, save};

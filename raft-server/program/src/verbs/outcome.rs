@@ -12,16 +12,30 @@ use raft_server_protocol::program_name::PROGRAM;
 use super::clients;
 use super::connection::ConnectionError;
 
-/// The part of `--help` that documents the exit codes of these commands.
-pub const EXIT_CODES: &str = "\
-Exit codes of commands that send requests to a cluster:
+macro_rules! exit_codes_with {
+    ($of_key_value:literal) => {
+        concat!(
+            "Exit codes of commands that send requests to a cluster:
    0  success
    1  any other error
    2  invalid command line
-   3  `get` found no such key, or the comparisons of `txn` were false
-   4  refused, or no node accepted the request in time: it had no effect;
+",
+            $of_key_value,
+            "   4  refused, or no node accepted the request in time: it had no effect;
       `status` and `explain`: no node leads
-   5  the outcome is unknown: the write may or may not take effect";
+   5  the outcome is unknown: the write may or may not take effect"
+        )
+    };
+}
+
+/// The part of `--help` that documents the exit codes of these commands.
+pub const EXIT_CODES: &str =
+    exit_codes_with!("   3  `get` found no such key, or the comparisons of `txn` were false\n");
+
+/// Those of this program.
+pub(crate) fn exit_codes() -> &'static str {
+    if crate::help::is_service() { exit_codes_with!("") } else { EXIT_CODES }
+}
 
 /// How a command ended that did not fail.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -11,7 +11,7 @@ use raft_server_protocol::wire::RecordedMoment;
 use super::admin::AdminArgs;
 use super::each_node::at_each_node;
 use super::etcd_ports::OpenEtcd;
-use super::outcome::{EXIT_CODES, Ended, VerbError};
+use super::outcome::{Ended, VerbError, exit_codes};
 use super::snapshot::{check_new, file_error};
 use crate::new_files::{PRIVATE, publish};
 use crate::output::Printer;
@@ -19,7 +19,7 @@ use crate::output::Printer;
 #[derive(Subcommand, Debug)]
 pub(crate) enum RecordCommand {
     /// Collect the recordings of all members that respond into a file for `raft-testkit replay`
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = exit_codes())]
     Save(SaveArgs),
 }
 

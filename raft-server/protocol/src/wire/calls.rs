@@ -235,6 +235,16 @@ impl Extensions {
         read_extensible::<(H, Self, [u8; 4])>(content).is_ok_and(|(.., it)| it == Self::SESSIONS)
     }
 
+    /// Follows [`Self::SESSIONS`] in the hello of a node that serves a [`PositionedRequest`](super::PositionedRequest).
+    pub const POSITIONS: [u8; 4] = *b"ext3";
+
+    /// Whether [`Self::POSITIONS`] follows the hello `H` and its other extensions in the content of a frame.
+    #[must_use]
+    pub fn has_positions<H: DeserializeOwned>(content: &[u8]) -> bool {
+        read_extensible::<(H, Self, [[u8; 4]; 2])>(content)
+            .is_ok_and(|(.., marks)| marks == [Self::SESSIONS, Self::POSITIONS])
+    }
+
     /// The group whose [selection](GroupSelection) follows the hello `H` and all its extensions in the content of a frame.
     #[must_use]
     pub fn selected_group<H: DeserializeOwned>(content: &[u8]) -> Option<GroupId> {

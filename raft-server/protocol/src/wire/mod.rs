@@ -44,4 +44,7 @@ pub use message::{
 };
 pub use settings::{SettingReport, SettingsReport};
 
-pub use typed::{AnyRequest, NO_SESSIONS, TYPED_VARIANT, TypedRequest};
+pub use typed::{
+    AnyRequest, NO_SESSIONS, POSITIONED_VARIANT, Positioned, PositionedRequest, TYPED_VARIANT,
+    TypedRequest, WAIT_TIME_MAX,
+};

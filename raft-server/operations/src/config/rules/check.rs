@@ -6,7 +6,7 @@ use raft_core::ClusterId;
 use raft_server_node::{HistoryId, QueueLimits, Volume};
 
 use super::findings::{Findings, Problem, Warning};
-use super::listen::{families, listen};
+use super::listen::{families, json, listen};
 use super::members::{members, node};
 use super::memory;
 use super::raft::raft;
@@ -30,6 +30,7 @@ pub(in crate::config) fn check(
     let node = node(&settings, &members, &mut findings);
     let own = members.iter().find(|member| Some(member.id) == settings.node_id).cloned();
     let listen = listen(&settings, own.as_ref(), &mut findings);
+    let listen_json = json(&settings, &listen, &mut findings);
     families(listen.peer, &members, &mut findings);
     let mut raft = raft(&settings, &mut findings);
     // What is applied together is copied twice, into a batch and into a write buffer.
@@ -37,12 +38,8 @@ pub(in crate::config) fn check(
     let (recording_bytes, recording_directory_bytes) = recording::sizes(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
     let etcd = etcd_port::port(&settings, &mut findings);
-    let mut services = etcd::services(
-        &settings,
-        (etcd.as_ref(), own.as_ref()),
-        raft.election_timeout_min,
-        &mut findings,
-    );
+    let at = (etcd.as_ref(), own.as_ref());
+    let mut services = etcd::services(&settings, at, raft.election_timeout_min, &mut findings);
     let token_keys = tokens::keys(&settings, &mut services, &mut findings);
     let requests = requests(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
@@ -59,6 +56,7 @@ pub(in crate::config) fn check(
         creates_member: false,
         is_forced: false,
         exits_if_left_behind: false,
+        listen_json,
         program_table: None,
         cluster,
         node,

@@ -192,6 +192,8 @@ pub enum Problem {
     /// A rule that the settings of the algorithm follow, whether a node or the cluster has them.
     #[error(transparent)]
     Raft(#[from] BrokenRule),
+    #[error("listen_json and another port are both {0} (TCP): they need different ports")]
+    JsonTaken(SocketAddr),
 }
 
 /// A valid setting that is likely a mistake.

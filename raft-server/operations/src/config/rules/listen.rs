@@ -39,6 +39,21 @@ fn http(settings: &Settings, findings: &mut Findings) -> Vec<SocketAddr> {
     addresses
 }
 
+/// The address of the JSON port. The other ports use TCP too.
+pub(super) fn json(
+    settings: &Settings,
+    others: &Listen,
+    findings: &mut Findings,
+) -> Option<SocketAddr> {
+    let text = settings.listen_json.as_deref().filter(|&text| text != "off")?;
+    let address = listen_address(findings, "listen_json", Some(text), None);
+    let mut taken = others.http.iter().chain(&others.client).chain([&others.peer]);
+    if address.port() != 0 && taken.any(|other| *other == address) {
+        findings.problems.push(Problem::JsonTaken(address));
+    }
+    Some(address)
+}
+
 /// Whether the HTTP port has this address.
 pub(super) fn is_for_http(settings: &Settings, address: SocketAddr) -> bool {
     settings.listen_http.iter().flat_map(|list| &list.0).any(|it| it.parse() == Ok(address))
