@@ -290,6 +290,7 @@ swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS se
 	"$(TARGET_DIR)/release/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --shards --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --seeds 0..$$(($(SEEDS) / 10))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --service --seeds 0..$$(($(SEEDS) / 4))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --operator --seeds 0..$$(($(SEEDS) / 8))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --in-world --groups --seeds 0..$$(($(SEEDS) / 40))
 

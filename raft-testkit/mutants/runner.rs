@@ -1,6 +1,6 @@
 //! `mutant SECONDS KIND WITNESSES NEED...`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
 //! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, 2 for those under a test's control, 3 for hosts of groups, 4
-//! for the runs with an operator, 5 for shards, and 6 for the world. WITNESSES is 1 for the seeds with witnesses, else 0.
+//! for the runs with an operator, 5 for shards, 6 for the world, and 7 for services with a context. WITNESSES is 1 for the seeds with witnesses, else 0.
 //! The world runs only the seeds whose plans have each NEED.
 //! Prints the seed, the events before it, the CPU time and the violated rule.
 //!
@@ -12,7 +12,7 @@ mod controlled;
 
 use std::ops::Range;
 
-use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, ShardSwarm, WorldPlan, WorldSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm, OperatorSwarm, Runner, ShardSwarm, WorldPlan, WorldSwarm};
 use raft_testkit::replay::{IncidentKind, Replay};
 use raft_testkit::swarm::Swarm;
 
@@ -42,7 +42,7 @@ fn main() {
 fn search() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
-    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards, run_world];
+    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards, run_world, run_services];
     let run = kinds[arguments.next().unwrap() as usize];
     let mut events = 0;
     let first = arguments.next().unwrap() * raft_testkit::WITNESS_SEEDS.start;
@@ -93,6 +93,17 @@ fn run_world(seeds: Range<u64>) -> Searched {
         match WorldSwarm::carry_out(plan) {
             Ok(statistics) => events += statistics.count("messages"),
             Err(failure) => return (events, Some((failure.plan.seed(), failure.violation))),
+        }
+    }
+    (events, None)
+}
+
+fn run_services(seeds: Range<u64>) -> Searched {
+    let mut events = 0;
+    for seed in seeds {
+        match WorldSwarm::carry_out(WorldPlan::of_runner(seed, Runner::Service)) {
+            Ok(statistics) => events += statistics.count("messages"),
+            Err(failure) => return (events, Some((seed, failure.violation))),
         }
     }
     (events, None)

@@ -15,7 +15,7 @@ use raft_core::ports::{
 };
 use raft_core::{LogId, LogIndex, Membership};
 #[cfg(feature = "nodes")]
-use raft_server_node::typed::{EncodingError, Versioned};
+use raft_server_node::typed::{Context, EncodingError, Topic, Versioned};
 use tempfile::TempDir;
 
 /// The directory of a disk that the state machine uses, and its copy that a crash leaves.
@@ -249,6 +249,28 @@ impl<M: Versioned> Versioned for MachineOnDisk<M> {
     type Requests = M::Requests;
     const VERSION_MAX: u32 = M::VERSION_MAX;
     const IS_ON_DISK: bool = M::IS_ON_DISK;
+    const CONTEXT_SINCE: Option<u32> = M::CONTEXT_SINCE;
+
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        self.durable = self.machine.open_managed()?;
+        Ok(self.durable)
+    }
+
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        self.machine.apply_in(context, command)
+    }
+
+    fn earliest_deadline(&mut self) -> Result<Option<std::time::Duration>, StorageFailure> {
+        self.machine.earliest_deadline()
+    }
+
+    fn fire_timers(&mut self, context: &mut Context) -> Result<(), ApplyError> {
+        self.machine.fire_timers(context)
+    }
+
+    fn topic_of(query: &[u8]) -> Option<Topic> {
+        M::topic_of(query)
+    }
 
     fn version(&self) -> u32 {
         self.machine.version()

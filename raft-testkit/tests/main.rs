@@ -32,6 +32,7 @@ mod scenario_grammar;
 mod scenario_registry;
 mod seeds;
 mod service;
+mod service_time;
 #[cfg(feature = "nodes")]
 mod shard_swarm;
 mod swarm;

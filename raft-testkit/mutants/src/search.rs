@@ -147,6 +147,7 @@ fn search_on_all_cores(
 /// Runs schedules with one mistake until a rule is violated, or for this CPU time.
 fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result<Option<Found>> {
     let kinds = [
+        (mutant.with_context, 7),
         (mutant.in_world, 6),
         (mutant.in_shards, 5),
         (mutant.in_life_cycle, 4),

@@ -45,6 +45,9 @@ pub(crate) struct Mutant {
     /// Whether it is made in watches or leases, so that key-value servers have to run.
     #[serde(default)]
     pub(crate) in_services: bool,
+    /// Whether it is made in time, timers or waits, so that services with a context have to run.
+    #[serde(default)]
+    pub(crate) with_context: bool,
     /// Whether the runs need witnesses.
     #[serde(default)]
     pub(crate) with_witnesses: bool,

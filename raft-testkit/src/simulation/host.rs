@@ -1,12 +1,13 @@
 //! A machine as the host of one node.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{QueryError, SnapshotSource, StateCheck, StateDigest, StorageFailure};
 use raft_core::{Effect, Input, LogId, LogIndex, Node, Persist};
+use raft_server_node::typed::Context;
 use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 
 use super::machine::Machine;
@@ -56,6 +57,9 @@ pub(crate) trait Harness: Send + Sync + 'static {
     fn on_output(&self, _index: LogIndex, _output: &Bytes) {}
 
     fn on_answer(&self, _query: &Bytes, _answer: &Result<Bytes, QueryError>) {}
+
+    /// The entry that is about to be executed has this context. Without a command, its timers fire.
+    fn on_context(&self, _context: &Context, _command: Option<&Bytes>) {}
 
     /// The state is about to be migrated to the next version.
     fn on_upgrade(&self, _id: LogId) {}
@@ -115,6 +119,10 @@ impl SimulatedHost for Host {
         self.machine.reading()
     }
 
+    fn date(&self) -> Duration {
+        self.machine.date()
+    }
+
     fn time_until(&self, reading: Duration) -> Duration {
         self.machine.time_until(reading)
     }
@@ -123,7 +131,7 @@ impl SimulatedHost for Host {
         self.machine.work_time(thread).max(self.harness.work_time_min(thread))
     }
 
-    fn poll_work(&self, thread: NodeThread, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_work(&self, thread: NodeThread, context: &mut task::Context<'_>) -> Poll<()> {
         self.machine.poll_work(thread, context)
     }
 

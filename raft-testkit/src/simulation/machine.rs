@@ -16,6 +16,9 @@ use tokio::time::sleep;
 use super::port_faults::PortFaults;
 use crate::node_clock::NodeClock;
 
+/// The date at which every run begins, as the time since the Unix epoch.
+pub(crate) const FIRST_DATE: Duration = Duration::from_secs(1_800_000_000);
+
 /// A machine, which outlives the processes that run on it.
 #[derive(Debug)]
 pub struct Machine {
@@ -53,6 +56,8 @@ struct State {
     /// How often a pause of the process began or ended.
     pauses: u64,
     clock: NodeClock,
+    /// By how many seconds its date is wrong.
+    date_error: i64,
     /// Whether the core gets no tick by itself, and whether it gets the next one nevertheless.
     withholds_ticks: bool,
     is_ticked: bool,
@@ -282,6 +287,15 @@ impl Machine {
 
     pub(super) fn has_timers(&self) -> bool {
         !self.state().withholds_ticks
+    }
+
+    pub(crate) fn set_date_error(&self, seconds: i64) {
+        self.state().date_error = seconds;
+    }
+
+    pub(super) fn date(&self) -> Duration {
+        let first = FIRST_DATE.as_secs().saturating_add_signed(self.state().date_error);
+        Duration::from_secs(first) + self.scheduler.now().since(Timestamp(0))
     }
 
     pub(super) fn reading(&self) -> Duration {

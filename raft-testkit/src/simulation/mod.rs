@@ -18,6 +18,7 @@ mod transport;
 pub(crate) use self::applying::Applying;
 pub(crate) use self::endpoints::{Endpoint, Endpoints, Notice};
 pub(crate) use self::host::{Harness, Host};
+pub(crate) use self::machine::FIRST_DATE;
 pub use self::machine::Machine;
 pub(crate) use self::machine::Scheduler;
 pub(crate) use self::port_faults::{AMPLE_BYTES, SIMULATED_FAULT, is_simulated};

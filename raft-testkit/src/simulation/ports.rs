@@ -58,6 +58,35 @@ impl<T> Port<T> {
 }
 
 impl<M: StateMachine> Port<M> {
+    pub(crate) fn open_with(
+        &self,
+        open: fn(&mut M) -> Result<LogIndex, StorageFailure>,
+    ) -> Result<LogIndex, StorageFailure> {
+        let mut applied = self.with(open)?;
+        let durable = self.host.machine.faults().durable_state.clone();
+        if let Some((last, mut state)) = durable.filter(|(last, _)| last.index > applied) {
+            self.with(|machine| machine.restore(last, &mut state))?;
+            applied = last.index;
+        }
+        self.host.harness.on_opened(applied);
+        Ok(applied)
+    }
+
+    pub(crate) fn apply_with(
+        &self,
+        id: LogId,
+        command: &Bytes,
+        apply: impl FnOnce(&mut M) -> Result<Bytes, ApplyError>,
+    ) -> Result<Bytes, ApplyError> {
+        self.begin_on_state(PortCall::Apply)?;
+        let fault = self.host.machine.faults().command_fault.clone();
+        if fault.is_some_and(|fault| fault.hits(command)) || !self.host.harness.applies(id, command)
+        {
+            return Err(ApplyError::Command { reason: SIMULATED_FAULT.to_owned() });
+        }
+        self.with(apply).inspect(|output| self.host.harness.on_output(id.index, output))
+    }
+
     fn offer_digest(&mut self) -> Result<(), StorageFailure> {
         if self.harness().wants_digests() { self.state_digest().map(drop) } else { Ok(()) }
     }
@@ -152,14 +181,7 @@ impl LogReader for Port<Box<dyn LogReader>> {
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the machine")]
 impl<M: StateMachine> StateMachine for Port<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        let mut applied = self.with(M::applied)?;
-        let durable = self.host.machine.faults().durable_state.clone();
-        if let Some((last, mut state)) = durable.filter(|(last, _)| last.index > applied) {
-            self.with(|machine| machine.restore(last, &mut state))?;
-            applied = last.index;
-        }
-        self.host.harness.on_opened(applied);
-        Ok(applied)
+        self.open_with(M::applied)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -179,14 +201,7 @@ impl<M: StateMachine> StateMachine for Port<M> {
     }
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
-        self.begin_on_state(PortCall::Apply)?;
-        let fault = self.host.machine.faults().command_fault.clone();
-        if fault.is_some_and(|fault| fault.hits(command)) || !self.host.harness.applies(id, command)
-        {
-            return Err(ApplyError::Command { reason: SIMULATED_FAULT.to_owned() });
-        }
-        let applied = self.with(|machine| machine.apply(id, command));
-        applied.inspect(|output| self.host.harness.on_output(id.index, output))
+        self.apply_with(id, command, |machine| machine.apply(id, command))
     }
 
     fn apply_membership(

@@ -79,7 +79,10 @@ pub(super) fn of_difference(
     let found = changes
         .into_iter()
         .find(|&it| positions.clone().any(|at| matters(it, at) && !is_only_restart(it, at)));
-    found.map(|change| change.as_cause(node))
+    let of_settings =
+        "a result or the state depends on a setting of the node. Put it into a command.";
+    let other = subject.of_node.as_ref().map(|_| of_settings.to_owned());
+    found.map(|change| change.as_cause(node)).or(other)
 }
 
 impl Change {
@@ -110,9 +113,7 @@ impl Experiments<'_> {
         let first = old.as_ref().filter(|_| change == Change::OldProgram).unwrap_or(new);
         let (mut machine, mut seen) = (Standalone::open(&**first)?, Vec::new());
         let (before, after) = self.log.split_at(at);
-        if change == Change::OldProgram
-            && before.iter().any(|it| it.command.is_none() && !it.at.time.is_zero())
-        {
+        if change == Change::OldProgram && before.iter().any(|it| it.is_planned_switch()) {
             return Err("the old program never runs after the switch".to_owned());
         }
         execute(&mut machine, before, true, &mut seen)?;
@@ -147,10 +148,7 @@ impl Experiments<'_> {
             Change::Queries => self.queries.iter().for_each(|query| drop(machine.answer(query))),
             Change::Restart | Change::OldProgram => return machine.reopen(new),
             Change::StopBeforeCommit => {
-                after
-                    .iter()
-                    .take(1)
-                    .try_for_each(|it| machine.apply(it.id, it.command.as_ref()).map(drop))?;
+                after.iter().take(1).try_for_each(|it| machine.apply(it.work()).map(drop))?;
                 return machine.reopen(new);
             }
             Change::Capture => drop(machine.capture()?),
@@ -194,8 +192,8 @@ fn execute(
     flushes_each: bool,
     seen: &mut Vec<Seen>,
 ) -> Result<(), String> {
-    for Entry { id, command, .. } in entries {
-        let output = machine.apply(*id, command.as_ref());
+    for entry @ Entry { id, command, .. } in entries {
+        let output = machine.apply(entry.work());
         seen.push(Seen::Result(Request::Command(command.clone().unwrap_or_default()), output));
         if flushes_each {
             machine.flush(id.index)?;

@@ -71,7 +71,7 @@ impl Clients {
         self.idle.lock().await.push(session);
     }
 
-    fn rotation(&self, first: NodeId) -> Rotation {
+    pub(super) fn rotation(&self, first: NodeId) -> Rotation {
         let (nodes, deployment) = (Arc::clone(&self.nodes), Arc::clone(&self.deployment));
         let mut order = nodes.ids();
         order.sort_by_key(|&node| node < first);

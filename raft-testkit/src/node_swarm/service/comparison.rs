@@ -1,13 +1,17 @@
 //! Compares every replica with a reference: one state machine that executes the log without any fault.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use raft_server_node::typed::Context;
 
 use super::finding::{Broken, Cause, Finding};
 use super::ledger::{Call, Entry, Ledger, Moment, Observation, Seen};
 use super::panics::is_panic;
+use super::run::QUIET_TIME;
 use super::standalone::{Specification, Standalone};
 use super::subject::Subject;
-use super::types::{Request, Types};
+use super::types::{Outcome, Request, Types};
 
 struct Reference<'a> {
     types: &'a Types,
@@ -16,6 +20,11 @@ struct Reference<'a> {
     output: Bytes,
     /// The queries whose answers a migration must keep.
     kept: Vec<Bytes>,
+    /// The queries whose topics are checked.
+    probes: Vec<Bytes>,
+    /// For each followed query, its answers since the quiet end of the run began.
+    late_answers: BTreeMap<Bytes, Vec<Outcome>>,
+    quiet: Moment,
 }
 
 pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
@@ -29,8 +38,15 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
         subject.migration_keeps_answers && old.is_some_and(|it| (it.query.debug)(query).is_some())
     };
     let kept = ledger.probes().into_iter().filter(is_kept).collect();
-    let mut reference =
-        Reference { types: &subject.types, machine: open()?, output: Bytes::new(), kept };
+    let mut reference = Reference {
+        types: &subject.types,
+        machine: open()?,
+        output: Bytes::new(),
+        kept,
+        probes: ledger.probes(),
+        late_answers: ledger.followed.keys().map(|query| (query.clone(), Vec::new())).collect(),
+        quiet: ledger.quiet.unwrap_or(Moment::NEVER),
+    };
     let mut observations: Vec<_> =
         ledger.observations.iter().filter(|it| !is_too_new(&it.seen)).collect();
     observations.sort_by_key(|it| it.index);
@@ -50,9 +66,9 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     }
     of_digests?;
     log.try_for_each(|entry| reference.execute(entry))?;
+    reference.check_quiet_end(ledger)?;
     // Before the switch, a new query is refused.
-    if old.is_none() || ledger.log.values().any(|it| it.command.is_none() && !it.at.time.is_zero())
-    {
+    if old.is_none() || ledger.log.values().any(Entry::is_planned_switch) {
         reference.check_last_reads(ledger, subject.model.is_some())?;
     }
     // A node whose captures fail continues without snapshots, and nothing else would notice.
@@ -71,10 +87,16 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
 
 impl Reference<'_> {
     fn execute(&mut self, entry: &Entry) -> Result<(), Finding> {
-        let kept =
-            if entry.command.is_none() && !entry.at.time.is_zero() { &self.kept[..] } else { &[] };
+        if entry.at > self.quiet {
+            self.note_late_answers();
+        }
+        let topics =
+            self.probes.iter().filter_map(|it| Some((it.clone(), self.machine.topic(it)?)));
+        let topics = Vec::from_iter(topics.filter(|_| entry.context.is_some()));
+        let answers = Vec::from_iter(topics.iter().map(|(query, _)| self.machine.answer(query)));
+        let kept = if entry.is_planned_switch() { &self.kept[..] } else { &[] };
         let earlier: Vec<_> = kept.iter().map(|query| self.machine.answer(query)).collect();
-        self.output = self.machine.execute(entry.id, entry.command.as_ref()).map_err(|error| {
+        self.output = self.machine.execute(entry.work()).map_err(|error| {
             Finding::of_machine(&entry.show(self.types), &error, entry.at)
                 .because("a command that fails stops every node. Return a rejection as an output.")
         })?;
@@ -87,6 +109,57 @@ impl Reference<'_> {
                     "query {query} returns\n  {before} before the switch, and\n  {after} after it"
                 );
                 return Err(Finding::new(Broken::Migration, observed, entry.at).because("the migration loses or alters data. If that is intended, call `migration_changes_answers`."));
+            }
+        }
+        for ((query, topic), before) in topics.iter().zip(answers) {
+            if !self.machine.has_notified(*topic)
+                && !self.types.answer.agree(&before, &self.machine.answer(query))
+            {
+                let (entry_text, query) = (entry.show(self.types), self.types.query.show(query));
+                let observed = format!("{entry_text} changes the answer to query {query}");
+                return Err(Finding::new(Broken::Topic, observed, entry.at).because(
+                    "followers of this query would wait on. Call `notify` with a topic that is made of the same type and value as in `topic`.",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_late_answers(&mut self) {
+        for (query, answers) in &mut self.late_answers {
+            answers.push(self.machine.answer(query));
+        }
+    }
+
+    /// Without faults, timers fire and followers get the newest answer, well within the quiet end of a run.
+    fn check_quiet_end(&mut self, ledger: &Ledger) -> Result<(), Finding> {
+        let Some(quiet) = ledger.quiet else { return Ok(()) };
+        let broken =
+            |rule: &str, observed| Finding::new(Broken::Run(rule.into()), observed, Moment::NEVER);
+        let contexts =
+            ledger.log.values().filter(|it| it.at < quiet).filter_map(|it| it.context.as_ref());
+        let time = contexts.map(Context::time).max().unwrap_or_default();
+        let next = self
+            .machine
+            .next_deadline()
+            .map_err(|it| Finding::of_machine("`next_timer`", &it, Moment::NEVER))?;
+        if let Some(deadline) = next.filter(|&it| it <= time + QUIET_TIME / 2) {
+            let observed = format!(
+                "a timer for {deadline:?} is still pending {QUIET_TIME:?} after the time {time:?}"
+            );
+            return Err(broken("a timer that is due fires", observed)
+                .because("`on_timers` leaves a timer that `next_timer` returns."));
+        }
+        self.note_late_answers();
+        for (query, last) in &ledger.followed {
+            let (last, answers) = (Ok(last.clone()), &self.late_answers[query]);
+            if !answers.iter().any(|it| it.is_err() || self.types.answer.agree(it, &last)) {
+                let [last, newest] = self.types.answer.contrast(&last, &answers[0]);
+                let observed = format!(
+                    "the follower of query {} stays at\n  {last}, and not\n  {newest}",
+                    self.types.query.show(query)
+                );
+                return Err(broken("a follower gets the newest answer", observed));
             }
         }
         Ok(())
@@ -180,6 +253,19 @@ fn check_encodings(old: &Types, new: &Types, ledger: &Ledger) -> Result<(), Find
             return Err(Finding::new(Broken::Encoding, observed, call.begun).because(
                 "the meaning of an old value has changed, because its variant has moved or has other fields. \
                  Only add variants, at the end of an enum.",
+            ));
+        }
+        let (is_old, form) = ((request.0.debug)(request.2).is_some(), old.result_of(&call.request));
+        if let Some(result) =
+            call.outcome.as_ref().ok().filter(|it| is_old && (form.debug)(it).is_none())
+        {
+            let (asked, result) =
+                (new.show(&call.request), new.result_of(&call.request).show(result));
+            let observed = format!(
+                "{asked} returns {result}, which a client of the old program cannot decode"
+            );
+            return Err(Finding::new(Broken::Encoding, observed, call.ended).because(
+                "an old request has a new kind of result. Return new variants only for new requests.",
             ));
         }
     }

@@ -109,7 +109,12 @@ impl Program for Deployment {
         };
         std::fs::create_dir_all(&place.directory).map_err(StorageFailure::of)?;
         let old = self.subject.old.as_ref().filter(|_| !installed.is_upgraded);
-        let (builder, directory) = caught(|| old.unwrap_or(&self.subject.new).node(&place))
+        let new = self
+            .subject
+            .of_node
+            .as_ref()
+            .map_or_else(|| Arc::clone(&self.subject.new), |it| it(node));
+        let (builder, directory) = caught(|| old.unwrap_or(&new).node(&place))
             .map_err(|error| StorageFailure::of(format!("node {node}: {error}")))?;
         (installed.directory, installed.runs_upgraded) = (directory, old.is_none());
         let config = Config::new(identity, self.shared.below(u64::MAX), settings());
@@ -128,14 +133,16 @@ impl Program for Deployment {
                 let work = async {
                     drop(is_prepared.wait_for(|it| *it).await);
                     let ended = caller.run(ledger, (task.start)(endpoint)).await;
-// Requests also fail while the node stops. In short sleeps, so that a pause of the process does not count.
-for _ in 0..50 { tokio::time::sleep(Duration::from_millis(100)).await; }
-ended.map_err(|error| format!("a task of node {} has ended: {error}", node.identity().node))
+                    // Requests also fail while the node stops. In short sleeps, so that a pause of the process does not count.
+                    for _ in 0..50 {
+                        tokio::time::sleep(Duration::from_millis(100)).await;
+                    }
+                    task.judge(node.identity().node, ended)
                 };
                 tokio::select! {
                     biased;
                     _ = node.stopped() => {}
-                    Err(observed) = work => shared.violate("tasks do not fail while their node runs", &observed),
+                    Err((rule, observed)) = work => shared.violate(rule, &observed),
                 }
             }));
         }

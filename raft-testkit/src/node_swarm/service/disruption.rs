@@ -30,12 +30,18 @@ pub(super) enum Disruption {
     Upgrade,
     RollBack,
     Switch,
+    /// For the rest of the run, unless another node has a wrong date already.
+    DateAhead,
+    DateBehind,
 }
 
 impl Disruption {
     /// Upgrades have an order, and are planned apart.
-    pub(super) fn random(prng: &mut Prng, has_tasks: bool) -> Self {
+    pub(super) fn random(prng: &mut Prng, has_tasks: bool, has_context: bool) -> Self {
         use Disruption::*;
+        if has_context && prng.one_in(8) {
+            return *prng.pick(&[DateAhead, DateBehind]);
+        }
         if has_tasks && prng.one_in(6) {
             return PauseTask;
         }
@@ -90,7 +96,9 @@ impl Disruption {
             Self::LoseDisk => Fault::LoseDisks { down_millis },
             Self::Remove => Fault::Remove { millis },
             Self::Transfer => Fault::Transfer,
-            Self::PauseTask | Self::Switch => return Vec::new(),
+            Self::PauseTask | Self::Switch | Self::DateAhead | Self::DateBehind => {
+                return Vec::new();
+            }
         };
         vec![(node, fault)]
     }
@@ -123,6 +131,8 @@ impl Disruption {
             Self::PauseTask => {
                 return format!("the next node whose task proposes will be paused for {millis} ms");
             }
+            Self::DateAhead => return format!("the date of node {node} is a year ahead"),
+            Self::DateBehind => return format!("the date of node {node} is a year behind"),
             Self::Upgrade => return format!("node {node} restarts with the new program"),
             Self::RollBack => return format!("node {node} restarts with the old program"),
             Self::Switch => {

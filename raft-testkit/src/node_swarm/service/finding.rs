@@ -24,6 +24,7 @@ pub(super) enum Broken {
     Machine,
     Encoding,
     Migration,
+    Topic,
     Linearizability,
     Undecided,
     Fencing,
@@ -71,6 +72,7 @@ impl fmt::Display for Broken {
             Self::Run(rule) => return write!(f, "the rule \"{rule}\" is violated"),
             Self::Hung => "a run does not end",
             Self::Migration => "the migration changes an answer",
+            Self::Topic => "an answer changes, and its topic is not notified",
             Self::Coverage => "a part of the test checks nothing",
         })
     }

@@ -1,14 +1,15 @@
 //! The user's invariants, after each command of the log.
 
 use std::fmt;
+use std::time::Duration;
 
 use raft_server_node::BoxError;
-use raft_server_node::typed::{RequestTypes, Versioned, decode};
+use raft_server_node::typed::{Context, RequestTypes, Versioned, decode};
 
 use super::finding::{Broken, Finding};
 use super::ledger::{Entry, Ledger, Moment};
 use super::panics::caught;
-use super::release::Open;
+use super::release::{Open, Upgradable};
 use super::standalone::new_directory;
 use super::types::{Types, decoded, encoded};
 
@@ -17,10 +18,12 @@ pub(super) type Output<M> = <<M as Versioned>::Requests as RequestTypes>::Output
 pub(super) type Query<M> = <<M as Versioned>::Requests as RequestTypes>::Query;
 pub(super) type Answer<M> = <<M as Versioned>::Requests as RequestTypes>::Answer;
 
-/// The service after a command, for an [invariant](super::ServiceTest::invariant).
+/// The service after a command, after timers or after the upgrade, for an [invariant](super::ServiceTest::invariant).
 pub struct State<M: Versioned> {
     machine: M,
     executed: Vec<(Command<M>, Output<M>)>,
+    now: Duration,
+    context: Option<Context>,
     types: Types,
     /// The last query of the invariant, with its answer.
     asked: Option<[bytes::Bytes; 2]>,
@@ -37,6 +40,11 @@ impl<M: Versioned> State<M> {
     /// All commands so far with their outputs, in the order of the log.
     pub fn executed(&self) -> &[(Command<M>, Output<M>)] {
         &self.executed
+    }
+
+    /// When the first replica has executed the last entry, in the virtual time of the run.
+    pub const fn now(&self) -> Duration {
+        self.now
     }
 
     /// Answers a query. A report shows the last answer.
@@ -57,12 +65,10 @@ impl<M: Versioned> State<M> {
 
     fn execute(&mut self, entry: &Entry) -> Result<(), BoxError> {
         (self.asked, self.is_too_early) = (None, false);
-        match &entry.command {
-            Some(command) => {
-                let output = self.machine.apply(entry.id, command)?;
-                self.executed.push((decode(command)?, decode(&output)?));
-            }
-            None => self.machine.upgrade(entry.id)?,
+        self.now = entry.at.time;
+        let output = self.machine.perform(entry.work(), &mut self.context)?;
+        if let Some(command) = &entry.command {
+            self.executed.push((decode(command)?, decode(&output)?));
         }
         Ok(self.machine.flush(entry.id)?)
     }
@@ -71,18 +77,25 @@ impl<M: Versioned> State<M> {
 /// One machine stands for all replicas: they are compared before. The commands of the setup need not keep an invariant.
 pub(super) fn check<M: Versioned>(
     name: &str,
-    holds: impl Fn(&mut State<M>) -> bool,
+    mut holds: impl FnMut(&mut State<M>) -> bool,
     open: &Open<M>,
     types: Types,
     ledger: &Ledger,
 ) -> Result<(), Finding> {
     let directory = new_directory();
     let machine =
-        caught(|| open(directory.path()).and_then(|mut it| Ok(it.applied().map(|_| it)?)));
+        caught(|| open(directory.path()).and_then(|mut it| Ok(it.open_managed().map(|_| it)?)));
     let machine =
         machine.map_err(|error| Finding::of_machine("opening it", &error, Moment::NEVER))?;
-    let mut state =
-        State { machine, executed: Vec::new(), types, asked: None, is_too_early: false };
+    let mut state = State {
+        machine,
+        executed: Vec::new(),
+        now: Duration::ZERO,
+        context: None,
+        types,
+        asked: None,
+        is_too_early: false,
+    };
     let setup = ledger.calls.iter().filter(|call| !call.is_planned && call.command().is_some());
     let prepared = setup.map(|call| call.ended).max().unwrap_or_default();
     for entry in ledger.log.values() {

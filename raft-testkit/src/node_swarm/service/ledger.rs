@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::ports::StateDigest;
 use raft_core::{LogId, LogIndex, NodeId, Term};
+use raft_server_node::typed::Context;
 use tokio::time::Instant;
 
 use super::types::{Encoded, Outcome, Request, Types};
@@ -38,16 +39,34 @@ pub(super) struct Ledger {
     pub(super) notes: Vec<(Moment, String)>,
     /// How long the next node whose task proposes is paused.
     pub(super) task_pause: Option<Duration>,
+    /// The highest rate of a clock in percent, and the sum of all jumps.
+    pub(super) clock_gain: (u32, Duration),
+    /// Describes the first entry for which two replicas had different contexts.
+    pub(super) other_context: Option<String>,
+    /// The last answer that the follower of each query has got.
+    pub(super) followed: BTreeMap<Bytes, Bytes>,
+    /// Since when the cluster has had no faults and no clients, if the run has then waited for timers and followers.
+    pub(super) quiet: Option<Moment>,
 }
 
 /// An entry, as the first replica has executed it.
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) id: LogId,
-    /// `None` for the switch to the next version.
+    /// `None` for timers, and for the switch to the next version.
     pub(super) command: Option<Bytes>,
+    /// `None` for that switch, and in a version without a context.
+    pub(super) context: Option<Context>,
     pub(super) output: Option<Bytes>,
     pub(super) at: Moment,
+}
+
+/// What an [`Entry`] asks of a state machine.
+#[derive(Clone, Copy)]
+pub(super) struct Work<'a> {
+    pub(super) id: LogId,
+    pub(super) command: Option<&'a Bytes>,
+    pub(super) context: Option<&'a Context>,
 }
 
 /// Something that the state machine of a node did when it had reached an index.
@@ -122,7 +141,30 @@ impl Ledger {
 
 impl Entry {
     pub(super) fn show(&self, types: &Types) -> String {
-        self.command.as_ref().map_or_else(|| "the upgrade".to_owned(), |it| types.command.show(it))
+        match (&self.command, &self.context) {
+            (Some(command), _) => types.command.show(command),
+            (None, Some(context)) => format!("the timers up to {:?}", context.time()),
+            (None, None) => "the upgrade".to_owned(),
+        }
+    }
+
+    /// Whether it is a switch to the next version that the plan has made, after the setup.
+    pub(super) const fn is_planned_switch(&self) -> bool {
+        self.command.is_none() && self.context.is_none() && !self.at.time.is_zero()
+    }
+
+    pub(super) const fn work(&self) -> Work<'_> {
+        Work { id: self.id, command: self.command.as_ref(), context: self.context.as_ref() }
+    }
+}
+
+impl Work<'_> {
+    /// Its context after that of an earlier entry. The time does not fall when entries are tried in another order.
+    pub(super) fn context_after(&self, earlier: Option<&Context>) -> Context {
+        let latest = earlier.into_iter().chain(self.context).max_by_key(|it| it.time());
+        let context = Context::new(self.id, latest.map(Context::time).unwrap_or_default());
+        let date = self.context.or(earlier).map_or_else(|| context.date(), Context::date);
+        context.with_date(date).with_caller(self.context.and_then(Context::caller))
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn check(subject: &Subject, ledger: &Ledger) -> Result<(), Finding> {
     };
     let operation = &operations[operation];
     let request = operation.request.as_ref();
-    let shown = request.map_or_else(|| "the upgrade".to_owned(), |it| types.show(it));
+    let shown = request.map_or_else(|| "the upgrade or a timer".to_owned(), |it| types.show(it));
     let form = request.map_or(types.output, |it| types.result_of(it));
     let [result, expected] =
         form.contrast(&Ok(operation.result.clone().unwrap_or_default()), &expected);
@@ -54,19 +54,22 @@ fn operations(types: &Types, history: &History<'_>) -> Vec<Operation> {
     let of_call = |call: &Call, id| Operation {
         request: Some(call.request.clone()),
         id,
+        context: None,
         begun: call.begun,
         ended: deadline(call),
         result: call.outcome.clone().ok(),
     };
     let logged = history.entries.iter().filter_map(
-        |&(entry @ Entry { id, command, output, at }, origin)| match origin {
+        |&(entry @ Entry { id, command, context, output, at }, origin)| match origin {
             Origin::Call(call) => Some(Operation {
                 request: meant(types, &calls[call], entry).cloned().map(Request::Command),
+                context: context.clone(),
                 ..of_call(&calls[call], *id)
             }),
             Origin::Cluster => Some(Operation {
                 request: command.clone().map(Request::Command),
                 id: *id,
+                context: context.clone(),
                 begun: *at,
                 ended: *at,
                 result: output.clone(),
@@ -81,7 +84,10 @@ fn operations(types: &Types, history: &History<'_>) -> Vec<Operation> {
         .iter()
         .enumerate()
         .filter(|&(number, call)| counts(call) && history.entry_of(number).is_none());
-    logged.chain(others.map(|(_, call)| of_call(call, LogId::ORIGIN))).collect()
+    let mut others = Vec::from_iter(others.map(|(_, call)| of_call(call, LogId::ORIGIN)));
+    // The call of a follower is recorded at its end.
+    others.sort_by_key(|it| it.begun);
+    logged.chain(others).collect()
 }
 
 fn cause(subject: &Subject, history: &History<'_>, unexplained: &Operation) -> Option<String> {
@@ -128,7 +134,7 @@ fn staleness(subject: &Subject, ledger: &Ledger, read: &Operation) -> Option<Str
         if is_answer(&mut machine) {
             missed = Some(entry);
         }
-        machine.execute(entry.id, entry.command.as_ref()).ok()?;
+        machine.execute(entry.work()).ok()?;
     }
     let missed = missed.filter(|_| !is_answer(&mut machine))?.show(&subject.types);
     Some(format!(

@@ -11,6 +11,7 @@ mod disruption;
 mod endpoints;
 mod fencing;
 mod finding;
+mod followers;
 mod generator;
 mod history;
 mod invariants;
@@ -30,6 +31,7 @@ mod shrink;
 mod standalone;
 mod subject;
 mod test;
+mod time_rules;
 mod types;
 
 pub use self::endpoints::Endpoints;

@@ -45,7 +45,8 @@ impl Plan {
         let mut plan = Self { seed, nodes, steps: Vec::new() };
         for (request, seed) in subject.generator.requests(&seeds).into_iter().zip(seeds) {
             let fault = prng.one_in(requests_per_fault).then(|| {
-                let kind = Disruption::random(prng, !subject.tasks.is_empty());
+                let kind =
+                    Disruption::random(prng, !subject.tasks.is_empty(), subject.follow.is_some());
                 // A leader is replaced only after an election.
                 let least = if kind == Disruption::IsolateLeader { 2_000 } else { 0 };
                 Action::Disrupt(kind, least.max(*prng.pick(&[50, 500, 1_000, 2_000])))

@@ -1,16 +1,17 @@
 //! The user's state machine and requests, for the checks in [real processes](crate::real_process).
 
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateDigest, StateMachine, StorageFailure,
 };
 use raft_core::{LogId, LogIndex, Membership};
-use raft_server_node::typed::Versioned;
+use raft_server_node::typed::{Context, Versioned};
 
-use super::ledger::probes;
-use super::release::Open;
+use super::ledger::{Work, probes};
+use super::release::{Open, Upgradable};
 use super::standalone::new_directory;
 use super::subject::Subject;
 use super::types::{Encoded, Form, Request};
@@ -53,7 +54,7 @@ impl<M: Versioned> real_process::Subject for InProcesses<'_, M> {
         // The check itself reports a state machine that does not open.
         let first = (self.open)(new_directory().path())
             .ok()
-            .and_then(|mut it| it.applied().ok().map(|_| it.version()));
+            .and_then(|mut it| it.open_managed().ok().map(|_| it.version()));
         let (requests, first) = (self.requests(), first.unwrap_or(u32::MAX).min(M::VERSION_MAX));
         let share = requests.len().div_ceil((first..=M::VERSION_MAX).count()).max(1);
         let (mut commands, mut setup) = (Vec::new(), self.subject.setup.clone());
@@ -84,7 +85,7 @@ impl<M: Versioned> real_process::Subject for InProcesses<'_, M> {
 
 impl<M: Versioned> StateMachine for Upgrading<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        self.0.applied()
+        self.0.open_managed()
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -93,10 +94,15 @@ impl<M: Versioned> StateMachine for Upgrading<M> {
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         if command == UPGRADE {
-            self.0.upgrade(id).map(|()| Bytes::new())
-        } else {
-            self.0.apply(id, command)
+            return self.0.upgrade(id).map(|()| Bytes::new());
         }
+        // Every process has the same times, and timers fire before the next command.
+        let context = Context::new(id, Duration::from_secs(id.index.get()));
+        let timers = Work { id, command: None, context: Some(&context) };
+        if self.0.next_deadline()?.is_some_and(|deadline| deadline <= context.time()) {
+            self.0.perform(timers, &mut None)?;
+        }
+        self.0.perform(Work { command: Some(command), ..timers }, &mut None)
     }
 
     fn apply_membership(

@@ -2,12 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::ports::{ApplyError, StateMachine, StorageFailure};
-use raft_core::{Identity, LogId};
-use raft_server_node::typed::{Managed, Versioned};
+use raft_core::{Identity, LogIndex};
+use raft_server_node::typed::{Context, Managed, Topic, Versioned};
 use raft_server_node::{BoxError, Node, NodeBuilder};
 
+use super::ledger::Work;
 use super::types::Types;
 use crate::machine_disks::MachineDisks;
 use crate::simulation::{Host, Port};
@@ -28,7 +31,15 @@ pub(super) trait Release: Send + Sync {
 
 /// A [`Versioned`] without its type.
 pub(super) trait Upgradable: StateMachine {
-    fn switch(&mut self, id: LogId) -> Result<(), ApplyError>;
+    fn start(&mut self) -> Result<LogIndex, StorageFailure>;
+
+    /// `last` is the context of the entry before, and afterwards that of this one.
+    fn perform(&mut self, work: Work<'_>, last: &mut Option<Context>) -> Result<Bytes, ApplyError>;
+
+    fn next_deadline(&mut self) -> Result<Option<Duration>, StorageFailure>;
+
+    /// The topic by which a node wakes the followers of this query now.
+    fn topic(&self, query: &[u8]) -> Option<Topic>;
 }
 
 /// Where a process starts.
@@ -75,7 +86,31 @@ impl Place<'_> {
 }
 
 impl<M: Versioned> Upgradable for M {
-    fn switch(&mut self, id: LogId) -> Result<(), ApplyError> {
-        self.upgrade(id)
+    fn start(&mut self) -> Result<LogIndex, StorageFailure> {
+        self.open_managed()
     }
+
+    fn perform(&mut self, work: Work<'_>, last: &mut Option<Context>) -> Result<Bytes, ApplyError> {
+        let has_context = has_context(self);
+        let context = work.context_after(last.as_ref());
+        let context = last.insert(context);
+        match (work.command, work.context) {
+            (Some(command), _) if has_context => self.apply_in(context, command),
+            (Some(command), _) => self.apply(work.id, command),
+            (None, Some(_)) => self.fire_timers(context).map(|()| Bytes::new()),
+            (None, None) => self.upgrade(work.id).map(|()| Bytes::new()),
+        }
+    }
+
+    fn next_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        if has_context(self) { self.earliest_deadline() } else { Ok(None) }
+    }
+
+    fn topic(&self, query: &[u8]) -> Option<Topic> {
+        (has_context(self) && self.version() == M::VERSION_MAX).then(|| M::topic_of(query))?
+    }
+}
+
+fn has_context<M: Versioned>(machine: &M) -> bool {
+    M::CONTEXT_SINCE.is_some_and(|since| since <= machine.version())
 }

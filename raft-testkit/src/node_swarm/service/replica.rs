@@ -1,11 +1,12 @@
 //! The user's state machine in one process of a node, as the ledger sees it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, StateDigest, StorageFailure};
 use raft_core::{LogId, LogIndex, NodeId};
-use raft_server_node::typed::{EncodingError, Versioned};
+use raft_server_node::typed::{Context, EncodingError, Topic, Versioned};
 
 use super::ledger::{Entry, Observation, Seen, SharedLedger};
 use super::panics;
@@ -37,7 +38,13 @@ impl Replica {
         self.reach(id.index);
         let mut ledger = self.ledger.lock();
         let at = ledger.now();
-        ledger.log.entry(id.index).or_insert(Entry { id, command, output: None, at });
+        ledger.log.entry(id.index).or_insert(Entry {
+            id,
+            command,
+            context: None,
+            output: None,
+            at,
+        });
     }
 }
 
@@ -68,6 +75,17 @@ impl Harness for Replica {
     fn on_answer(&self, query: &Bytes, answer: &Result<Bytes, QueryError>) {
         let answer = answer.clone().map_err(|error| error.reason);
         self.observe(Seen::Result(Request::Query(query.clone()), answer));
+    }
+
+    fn on_context(&self, context: &Context, command: Option<&Bytes>) {
+        self.on_entry(context.id(), command.cloned());
+        let (mut ledger, node, index) = (self.ledger.lock(), self.node, context.index());
+        let first =
+            ledger.log.get_mut(&index).map(|it| it.context.get_or_insert_with(|| context.clone()));
+        if let Some(first) = first.filter(|first| *first != context) {
+            let observed = format!("node {node} has {context:?}, and another replica {first:?}");
+            ledger.other_context.get_or_insert(observed);
+        }
     }
 
     fn on_upgrade(&self, id: LogId) {
@@ -101,6 +119,31 @@ impl<M: Versioned> Versioned for Port<M> {
     type Requests = M::Requests;
     const VERSION_MAX: u32 = M::VERSION_MAX;
     const IS_ON_DISK: bool = M::IS_ON_DISK;
+    const CONTEXT_SINCE: Option<u32> = M::CONTEXT_SINCE;
+
+    fn open_managed(&mut self) -> Result<LogIndex, StorageFailure> {
+        self.open_with(M::open_managed)
+    }
+
+    fn apply_in(&mut self, context: &mut Context, command: &Bytes) -> Result<Bytes, ApplyError> {
+        self.apply_with(context.id(), command, |machine| {
+            self.harness().on_context(context, Some(command));
+            machine.apply_in(context, command)
+        })
+    }
+
+    fn earliest_deadline(&mut self) -> Result<Option<Duration>, StorageFailure> {
+        self.with(M::earliest_deadline)
+    }
+
+    fn fire_timers(&mut self, context: &mut Context) -> Result<(), ApplyError> {
+        self.harness().on_context(context, None);
+        self.with(|machine| machine.fire_timers(context))
+    }
+
+    fn topic_of(query: &[u8]) -> Option<Topic> {
+        M::topic_of(query)
+    }
 
     fn version(&self) -> u32 {
         self.with(|machine| machine.version())

@@ -1,7 +1,7 @@
 //! Carries out one plan, and checks its ledger.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use super::clients::Clients;
 use super::deployment::Deployment;
 use super::disruption::Disruption;
 use super::finding::{Broken, Finding};
-use super::ledger::{Ledger, Moment, SharedLedger};
+use super::ledger::{Ledger, Moment, SharedLedger, probes};
 use super::panics::watched;
 use super::plan::{Action, Plan, Step};
 use super::subject::Subject;
 use super::types::Request;
-use super::{comparison, fencing, linearizability};
+use super::{comparison, fencing, linearizability, time_rules};
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::faults::Faults;
 use crate::node_swarm::machines::Machines;
@@ -35,6 +35,10 @@ use crate::simulation::Machine;
 const RECOVERY_MAX: Duration = Duration::from_secs(180);
 /// Between two looks at what the run waits for.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a run of a machine with a context goes on after the last call. A member sends its waiters away within 2 seconds.
+pub(super) const QUIET_TIME: Duration = Duration::from_secs(4);
+const FOLLOWERS_MAX: usize = 2;
+const YEAR_SECONDS: i64 = 365 * 24 * 3_600;
 const NOTHING_PANICS: &str = "nothing panics";
 
 /// How a run ended.
@@ -53,6 +57,8 @@ struct Run {
     faults: Faults,
     /// From then on no node may return to the old program.
     is_switching: AtomicBool,
+    /// The one node whose date may be wrong.
+    wrongly_dated: OnceLock<NodeId>,
 }
 
 /// On a thread of its own, since the user's code may never return.
@@ -93,7 +99,17 @@ fn run_and_check(subject: &Subject, plan: &Plan, ledger: &SharedLedger) -> Ended
         finding
     });
     // A cause comes before its consequences.
-    let verdict = comparison::check(subject, &ledger)
+    let other_context = ledger.other_context.clone().map(|observed| {
+        Finding::new(
+            Broken::Run("all replicas have the same context".into()),
+            observed,
+            Moment::NEVER,
+        )
+    });
+    let verdict = other_context
+        .map_or(Ok(()), Err)
+        .and_then(|()| time_rules::check(subject, &ledger))
+        .and_then(|()| comparison::check(subject, &ledger))
         .and_then(|()| violated.map_or(Ok(()), Err))
         .and_then(|()| fencing::check(subject, &ledger))
         .and_then(|()| linearizability::check(subject, &ledger))
@@ -118,6 +134,7 @@ async fn simulate(subject: &Subject, plan: &Plan, ledger: &SharedLedger) -> Arc<
         nodes,
         deployment,
         is_switching: AtomicBool::new(false),
+        wrongly_dated: OnceLock::new(),
     });
     // No fault of these runs may make a start fail.
     shared.end_faults();
@@ -143,6 +160,8 @@ impl Run {
         let begun = *self.deployment.ledger.lock().begun.insert(Instant::now());
         self.deployment.is_prepared.send_replace(true);
         let (added, nodes) = (&self.deployment.subject.added, Arc::clone(&self.nodes));
+        self.deployment.ledger.lock().clock_gain = added.clock_gain(plan.seed, plan.nodes);
+        self.start_followers(plan);
         let mut faults = JoinSet::from_iter(added.cause(nodes, |it| &it.machines, plan.seed));
         for Step { at_millis, node, action } in plan.steps.iter().cloned() {
             sleep_until(begun + Duration::from_millis(at_millis)).await;
@@ -165,6 +184,24 @@ impl Run {
             }
         }
         self.wait_for_calls().await;
+        if self.deployment.subject.follow.is_some() {
+            let quiet = self.deployment.ledger.lock().now();
+            sleep(QUIET_TIME).await;
+            self.deployment.ledger.lock().quiet = Some(quiet);
+        }
+    }
+
+    fn start_followers(&self, plan: &Plan) {
+        let Deployment { subject, ledger, .. } = &*self.deployment;
+        let Some(follow) = subject.follow else { return };
+        let requests = plan.steps.iter().filter_map(|step| match &step.action {
+            Action::Send(request, _) => Some(request),
+            Action::Disrupt(..) => None,
+        });
+        for (query, node) in probes(requests).into_iter().take(FOLLOWERS_MAX).zip(self.nodes.ids())
+        {
+            self.client_machine.spawn(follow(self.clients.rotation(node), query, ledger.clone()));
+        }
     }
 
     /// Every plan begins in the same situation, so that a step keeps its meaning when others are removed.
@@ -191,6 +228,13 @@ impl Run {
         let deployment = &self.deployment;
         if kind == Disruption::RollBack && self.is_switching.load(Ordering::Relaxed) {
             return;
+        }
+        if matches!(kind, Disruption::DateAhead | Disruption::DateBehind) {
+            if *self.wrongly_dated.get_or_init(|| node) != node {
+                return;
+            }
+            let seconds = if kind == Disruption::DateAhead { YEAR_SECONDS } else { -YEAR_SECONDS };
+            self.nodes.machine(node).set_date_error(seconds);
         }
         let node =
             self.nodes.leader().filter(|_| kind == Disruption::IsolateLeader).unwrap_or(node);

@@ -1,6 +1,7 @@
 //! Runs many plans, and reports the first that fails.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::ops::Range;
 
 use super::history::{History, Origin};
@@ -40,6 +41,8 @@ pub(super) fn search(subject: &Subject, seeds: &Range<u64>) -> Verdict {
     };
     let ((total, coverage), failure) = seeds::search(seeds, run, add);
     if let Some((seed, case)) = failure {
+        // Not with `eprintln`, whose text the test harness keeps until the end.
+        let _ = writeln!(io::stderr(), "seed {seed}: {}; shrinking the run", case.finding.rule);
         return Err(ServiceFailure::of(subject, Some(seed), &shrink(subject, case)).into());
     }
     coverage.gap().map_or(Ok(total), |gap| Err(ServiceFailure::of_coverage(gap).into()))

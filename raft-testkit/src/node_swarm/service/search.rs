@@ -5,8 +5,9 @@
 
 use bytes::Bytes;
 use raft_core::LogId;
+use raft_server_node::typed::Context;
 
-use super::ledger::Moment;
+use super::ledger::{Moment, Work};
 use super::standalone::Specification;
 use super::subject::Subject;
 use super::types::{Encoded, Outcome, Request};
@@ -15,9 +16,10 @@ use super::types::{Encoded, Outcome, Request};
 const STEPS_OF_OPENING: u64 = 20;
 
 pub(super) struct Operation {
-    /// `None` for the upgrade.
+    /// `None` for timers and for the upgrade.
     pub(super) request: Option<Encoded>,
     pub(super) id: LogId,
+    pub(super) context: Option<Context>,
     pub(super) begun: Moment,
     /// An operation that never ends need not take effect.
     pub(super) ended: Moment,
@@ -170,10 +172,11 @@ impl Search<'_> {
 
 impl Operation {
     fn perform(&self, specification: &mut dyn Specification) -> Outcome {
-        match &self.request {
-            Some(Request::Query(query)) => specification.answer(query),
-            Some(Request::Command(command)) => specification.execute(self.id, Some(command)),
-            None => specification.execute(self.id, None),
-        }
+        let command = match &self.request {
+            Some(Request::Query(query)) => return specification.answer(query),
+            Some(Request::Command(command)) => Some(command),
+            None => None,
+        };
+        specification.execute(Work { id: self.id, command, context: self.context.as_ref() })
     }
 }

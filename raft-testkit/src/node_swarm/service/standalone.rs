@@ -1,13 +1,15 @@
 //! State machines without a node, as references and for experiments.
 
 use std::fs;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StateDigest};
 use raft_core::{LogId, LogIndex};
-use raft_server_node::typed::TypedMachine;
+use raft_server_node::typed::{Context, Topic, TypedMachine, decode, encode};
 use tempfile::TempDir;
 
+use super::ledger::Work;
 use super::panics::caught;
 use super::release::{Release, Upgradable};
 use super::types::Outcome;
@@ -17,14 +19,13 @@ const OF_THE_NODE: [&str; 5] = ["log", "snapshots", "store", "recordings", "IDEN
 
 /// What a service does when it gets one request at a time.
 pub(super) trait Specification {
-    /// Without a command it switches to the next version.
-    fn execute(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome;
+    fn execute(&mut self, work: Work<'_>) -> Outcome;
 
     fn answer(&mut self, query: &Bytes) -> Outcome;
 }
 
-/// The user's model, which has one version.
-pub(super) struct Model<M>(pub(super) M);
+/// The user's model, which has one version, and the context of its last entry.
+pub(super) struct Model<M>(pub(super) M, pub(super) Option<Context>);
 
 /// The user's state machine, in a directory of its own. Panics are errors.
 pub(super) struct Standalone {
@@ -33,6 +34,8 @@ pub(super) struct Standalone {
     /// The last entry, and the index of the last flush.
     last: LogId,
     flushed: LogIndex,
+    /// Of the last entry.
+    context: Option<Context>,
 }
 
 impl Standalone {
@@ -58,8 +61,14 @@ impl Standalone {
                 OF_THE_NODE.join(", ")
             )
         })?;
-        let index = caught(|| machine.applied())?;
-        Ok(Self { machine, directory, last: LogId { index, ..LogId::ORIGIN }, flushed: index })
+        let index = caught(|| machine.start())?;
+        Ok(Self {
+            machine,
+            directory,
+            last: LogId { index, ..LogId::ORIGIN },
+            flushed: index,
+            context: None,
+        })
     }
 
     /// A service has its own files in the directory of its state machine.
@@ -88,12 +97,23 @@ impl Standalone {
     }
 
     /// Executes an entry within a batch.
-    pub(super) fn apply(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome {
-        self.last = id;
-        caught(|| match command {
-            Some(command) => self.machine.apply(id, command),
-            None => self.machine.switch(id).map(|()| Bytes::new()),
-        })
+    pub(super) fn apply(&mut self, work: Work<'_>) -> Outcome {
+        self.last = work.id;
+        caught(|| self.machine.perform(work, &mut self.context))
+    }
+
+    pub(super) fn next_deadline(&mut self) -> Result<Option<Duration>, String> {
+        caught(|| self.machine.next_deadline())
+    }
+
+    /// A `topic` that panics gives none, as in a node.
+    pub(super) fn topic(&self, query: &[u8]) -> Option<Topic> {
+        caught(|| Ok::<_, String>(self.machine.topic(query))).ok()?
+    }
+
+    /// Whether the last entry has notified this topic.
+    pub(super) fn has_notified(&self, topic: Topic) -> bool {
+        self.context.as_ref().is_some_and(|it| it.notified().contains(&topic))
     }
 
     /// Ends a batch. The entries after the last one, up to this index, have no commands.
@@ -125,12 +145,12 @@ impl Standalone {
 
 impl Specification for Standalone {
     /// Indexes rise also when entries are tried in another order.
-    fn execute(&mut self, id: LogId, command: Option<&Bytes>) -> Outcome {
+    fn execute(&mut self, work: Work<'_>) -> Outcome {
         let id = LogId {
-            index: id.index.max(self.last.index.next()),
-            term: id.term.max(self.last.term),
+            index: work.id.index.max(self.last.index.next()),
+            term: work.id.term.max(self.last.term),
         };
-        let output = self.apply(id, command)?;
+        let output = self.apply(Work { id, ..work })?;
         self.flush(id.index).map(|()| output)
     }
 
@@ -140,8 +160,20 @@ impl Specification for Standalone {
 }
 
 impl<M: TypedMachine> Specification for Model<M> {
-    fn execute(&mut self, _id: LogId, command: Option<&Bytes>) -> Outcome {
-        command.map_or(Ok(Bytes::new()), |command| caught(|| self.0.execute_encoded(command)))
+    fn execute(&mut self, work: Work<'_>) -> Outcome {
+        let context = work.context_after(self.1.as_ref());
+        let (model, context) = (&mut self.0, self.1.insert(context));
+        match (work.command, work.context) {
+            (Some(command), _) if M::HAS_CONTEXT => {
+                caught(|| encode(&model.execute_in(context, decode(command)?)))
+            }
+            (Some(command), _) => caught(|| model.execute_encoded(command)),
+            (None, Some(_)) => caught(|| {
+                model.on_timers(context);
+                Ok::<_, String>(Bytes::new())
+            }),
+            (None, None) => Ok(Bytes::new()),
+        }
     }
 
     fn answer(&mut self, query: &Bytes) -> Outcome {

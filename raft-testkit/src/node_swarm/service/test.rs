@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{LogId, Prng};
+use raft_core::{LogId, NodeId, Prng};
 use raft_server_node::BoxError;
 use raft_server_node::typed::{RequestTypes, TypedHandle, TypedMachine, Versioned};
 use serde::Serialize;
@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 use super::causes::NONDETERMINISM;
 use super::endpoints::Endpoints;
+use super::followers;
 use super::generator::{Closure, Generator};
 use super::invariants::{self, Answer, Command, Output, Query, State};
 use super::plan::Plan;
@@ -62,8 +63,9 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
     }
 
     fn with(open: Open<M>, generator: Arc<dyn Generator>) -> Self {
-        let subject =
+        let mut subject =
             Subject::new(Types::of::<M::Requests>(), Arc::new(Arc::clone(&open)), generator);
+        subject.follow = M::CONTEXT_SINCE.map(|_| followers::follow::<M::Requests> as _);
         Self { open, subject, seeds: 0..100 }
     }
 
@@ -88,6 +90,20 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
             Ok(machine)
         });
         self.subject.old = Some(Arc::new(open));
+        self
+    }
+
+    /// Opens the state machine of each node with this function, as a program does whose nodes have settings of their own.
+    /// The function of [`new`](Self::new) opens the reference, with which every node must agree.
+    pub fn open_on_node(
+        mut self,
+        open: impl Fn(NodeId, &Path) -> Result<M, BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        let open = Arc::new(open);
+        self.subject.of_node = Some(Arc::new(move |node| {
+            let open = Arc::clone(&open);
+            Arc::new(Arc::new(move |directory: &Path| open(node, directory)) as Open<M>)
+        }));
         self
     }
 
@@ -144,6 +160,7 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         self.subject.tasks.push(Task {
             start: Arc::new(move |node| Box::pin(run(node.typed()))),
             is_for_leader: false,
+            is_essential: false,
         });
         self
     }
@@ -160,7 +177,19 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         self.subject.tasks.push(Task {
             start: Arc::new(move |node| Box::pin(run(node.typed()))),
             is_for_leader: true,
+            is_essential: false,
         });
+        self
+    }
+
+    /// Declares the task that was added last essential, as `Service::essential_task` does. The test then also fails if it
+    /// returns `Ok` while its node runs.
+    ///
+    /// # Panics
+    /// If no task was added.
+    pub fn essential(mut self) -> Self {
+        self.subject.tasks.last_mut().expect("call `task` or `leader_task` first").is_essential =
+            true;
         self
     }
 }
@@ -177,7 +206,7 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
                 Answer = Answer<M>,
             >,
     {
-        self.subject.model = Some(Arc::new(move || Box::new(Model(initial()))));
+        self.subject.model = Some(Arc::new(move || Box::new(Model(initial(), None))));
         self
     }
 
@@ -191,6 +220,30 @@ impl<M: Versioned<Requests: Testable>> ServiceTest<M> {
         self.subject
             .invariants
             .push(Arc::new(move |ledger| invariants::check(&name, &holds, &open, types, ledger)));
+        self
+    }
+
+    /// Adds a condition between any two states. `observe` takes a value from each state. `holds` gets an earlier value, a later
+    /// one, and the virtual time between the executions of their entries: a deadline that a command has set may have
+    /// begun a little before that.
+    pub fn invariant_over_time<T>(
+        mut self,
+        name: &str,
+        observe: impl Fn(&mut State<M>) -> T + Send + Sync + 'static,
+        holds: impl Fn(&T, &T, Duration) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let (name, open, types) = (name.to_owned(), Arc::clone(&self.open), self.subject.types);
+        self.subject.invariants.push(Arc::new(move |ledger| {
+            let mut earlier = Vec::<(T, Duration)>::new();
+            let holds_for_all = |state: &mut State<M>| {
+                let (value, now) = (observe(state), state.now());
+                let verdict =
+                    earlier.iter().all(|(it, then)| holds(it, &value, now.saturating_sub(*then)));
+                earlier.push((value, now));
+                verdict
+            };
+            invariants::check(&name, holds_for_all, &open, types, ledger)
+        }));
         self
     }
 

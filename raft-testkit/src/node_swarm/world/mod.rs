@@ -12,6 +12,7 @@ mod engines;
 mod facts;
 mod faults;
 mod founding;
+mod holds;
 mod kinds;
 mod ledger;
 mod managed;

@@ -65,6 +65,15 @@ impl AddedFaults {
         })
     }
 
+    /// The highest rate of a clock in percent, and the sum of all jumps.
+    pub(in crate::node_swarm) fn clock_gain(&self, seed: u64, machines: u64) -> (u32, Duration) {
+        let faults = self.list(seed, machines).unwrap_or_default();
+        faults.iter().fold((100, Duration::ZERO), |gain @ (highest, jumps), it| {
+            let Fault::Clock { jump_millis, percent } = it.fault else { return gain };
+            (highest.max(percent), jumps + Duration::from_millis(jump_millis))
+        })
+    }
+
     /// `None` if there are none. A step for a machine that the run lacks hits another one.
     fn list(&self, seed: u64, machines: u64) -> Option<Vec<PlannedFault>> {
         let mut plan = match self {

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use raft_core::Prng;
-use raft_server_node::typed::InMemory;
+use raft_server_node::typed::{InMemory, Upgrade};
 
 use super::engines::{KEYS, Lists};
+use super::holds::{self, Holds, LastingHolds};
 use super::own_nodes::AddedFaults;
 use super::plan::WorldPlan;
 use super::run::{Outcome, run};
@@ -13,7 +14,8 @@ use super::setup::Runner;
 use super::statistics::WorldStatistics;
 use crate::node_swarm::disk_journal::workload_of;
 use crate::node_swarm::plan::NodePlan;
-use crate::node_swarm::service::{Request, ServiceTest};
+use crate::node_swarm::service::{Request, ServiceFailure, ServiceTest};
+use crate::node_swarm::statistics::NodeStatistics;
 use crate::node_swarm::{groups, life_cycle, run as nodes};
 use crate::swarm::Swarm;
 
@@ -46,8 +48,7 @@ pub(super) fn run_chosen(plan: &WorldPlan) -> Outcome {
             (ended.counts, violation, events.unwrap_or_default())
         }
         Some(Runner::Service) => {
-            let test = ServiceTest::new(|_| Ok(InMemory(Lists::default())), request);
-            let (statistics, failure) = test.run_one(seed, added);
+            let (statistics, failure) = run_service(seed, added);
             let failure = failure.map(|it| {
                 let cause =
                     it.cause.map(|cause| format!("; likely cause: {cause}")).unwrap_or_default();
@@ -58,6 +59,21 @@ pub(super) fn run_chosen(plan: &WorldPlan) -> Outcome {
         }
     };
     Outcome { statistics: WorldStatistics { counts, ..Default::default() }, violation, events }
+}
+
+/// Half of the seeds have a context, and half of those get it by an upgrade.
+fn run_service(seed: u64, added: AddedFaults) -> (NodeStatistics, Option<ServiceFailure>) {
+    match seed % 4 {
+        0 => ServiceTest::new(|_| Ok(InMemory(Holds::default())), holds::request)
+            .run_one(seed, added),
+        2 => ServiceTest::new(
+            |_| Ok(Upgrade::<_, Holds>::new(LastingHolds::default())),
+            holds::request,
+        )
+        .upgrade_from(|_| Ok(InMemory(LastingHolds::default())))
+        .run_one(seed, added),
+        _ => ServiceTest::new(|_| Ok(InMemory(Lists::default())), request).run_one(seed, added),
+    }
 }
 
 fn request(prng: &mut Prng) -> Request<(u8, u64, String), u8> {

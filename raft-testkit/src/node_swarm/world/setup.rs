@@ -49,7 +49,7 @@ pub enum Runner {
     Groups,
     /// [`OperatorSwarm`](crate::node_swarm::OperatorSwarm).
     Operator,
-    /// [`ServiceTest`](crate::service::ServiceTest), around the world's state machine.
+    /// [`ServiceTest`](crate::service::ServiceTest), around the world's state machine, or one with timers and followers.
     Service,
     /// [`ShardSwarm`](super::ShardSwarm). All its faults are steps of the world: its plans have a setup, and name no runner.
     #[serde(skip)]
