@@ -28,9 +28,11 @@ main() {
     if [[ $crate =~ ^((raft-)?(storage|testkit)|sqlite-example)?$ ]] && ! command -v strace >/dev/null && ! install_packages strace; then
         echo "strace is missing: the tests of power failures are skipped" >&2
     fi
-    if [[ $crate =~ ^(tutorials)?$ ]] && ! command -v curl >/dev/null && ! install_packages curl; then
-        echo "curl is missing: install it, or the test of the service tutorial fails" >&2
-    fi
+    for client in curl python3; do
+        if [[ $crate =~ ^(tutorials)?$ ]] && ! command -v "$client" >/dev/null && ! install_packages "$client"; then
+            echo "$client is missing: install it, or the test of the service tutorial fails" >&2
+        fi
+    done
     find_tool "$target_dir" cargo-nextest
     # A compile error ends the run here, and is shown once.
     "$cargo" test "${selection[@]}" --no-run --message-format=json-render-diagnostics >/dev/null

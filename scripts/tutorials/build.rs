@@ -8,13 +8,17 @@ fn main() -> io::Result<()> {
     let ledger = blocks(&testkit, "<!-- src/lib.rs -->\n```rust");
     let service = page("service")?;
     let file = |name| blocks(&service, &format!("<!-- src/{name}.rs -->\n```rust"));
-    let upgraded = blocks(&service, "```diff\n").split("@@\n").fold(file("main"), with_hunk);
+    let upgrade = |code, part| blocks(part, "```diff\n").split("@@\n").fold(code, with_hunk);
+    let (second, third) = service.split_once("<!-- src/v3.rs -->").expect("the page has it");
+    let upgraded = upgrade(file("main"), second);
     let tests = blocks(&source("docs/testing/services.md")?, "<!-- src/tests.rs -->\n```rust");
     let files = [
         ("planted.rs", planted(&file("v1"), &file("v2"), &tests)?),
         ("tests.rs", tests),
         ("v1.rs", file("v1")),
         ("v2.rs", file("v2")),
+        ("v3.rs", file("v3")),
+        ("queue_3.rs", upgrade(upgraded.clone(), third)),
         ("queue_1.rs", file("main")),
         ("queue_2.rs", upgraded),
         ("counter.rs", blocks(&library, "<!-- src/main.rs -->\n```rust")),

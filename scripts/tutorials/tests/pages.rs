@@ -50,7 +50,7 @@ fn commands_of_the_testkit_tutorial_print_what_it_shows() {
 
 #[test]
 fn commands_of_the_service_tutorial_print_what_it_shows() {
-    let (ports, shown) = (LoopbackPorts::reserve(2, 1).unwrap(), ["7000", "7001", "8080"]);
+    let (ports, shown) = (LoopbackPorts::reserve(2, 2).unwrap(), ["7000", "7001", "8080", "7443"]);
     // A free port may contain the digits of a port of the page.
     let marked =
         shown.iter().fold(page("service"), |page, it| page.replace(it, &format!("<{it}>")));
