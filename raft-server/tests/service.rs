@@ -222,6 +222,27 @@ async fn request_needs_its_role_and_the_consent_of_the_program() {
 }
 
 #[tokio::test]
+async fn authorize_for_the_settings_adds_to_that_of_the_service() {
+    let refusing = |number| {
+        move |_: &str, action: Action<'_, Sum>| match action {
+            Action::Command(&Command::Add(it)) if it == number => {
+                Err(format!("not {number}").into())
+            }
+            Action::Command(_) | Action::Query(_) | Action::Administer(_) => Ok(()),
+        }
+    };
+    let inner = move |service: Service<_>, _: toml::Table| service.authorize(refusing(1));
+    let site = Site::new();
+    let _running = site.start(service().settings("", inner).authorize(refusing(2)), "").await;
+    for number in [1, 2] {
+        refused(
+            site.client::<Sum>("web").propose(&Command::Add(number)).await,
+            &format!("not {number}"),
+        );
+    }
+}
+
+#[tokio::test]
 async fn routes_in_another_server_have_the_metric_of_every_alert() {
     let (site, (sender, mut routes)) = (Site::new(), mpsc::unbounded_channel());
     let service =

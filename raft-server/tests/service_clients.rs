@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
 use raft_core::{ClusterId, NodeId};
 use raft_server::HistoryId;
@@ -262,6 +263,21 @@ async fn withdrawn_access_ends_a_wait_without_a_further_answer() {
         };
         refused(tokio::join!(follower.next(), withdraw).0, "withdrawn");
     }
+}
+
+#[tokio::test]
+async fn call_that_is_dropped_leaves_its_wait_to_the_next_call() {
+    let (site, (service, mut queries, _)) = (Site::new(), watched());
+    let _running = site.start(service, "").await;
+    let sum = site.client::<Sum>("web");
+    let mut follower = sum.follow(&1);
+    follower.next().await.unwrap();
+    for _ in 0..200 {
+        assert!(follower.next().now_or_never().is_none());
+    }
+    sum.propose(&Command::Add(1)).await.unwrap();
+    assert_eq!(follower.next().await.unwrap(), "x");
+    assert!(std::iter::from_fn(|| queries.try_recv().ok()).count() < 100);
 }
 
 /// A connection has at most 1,024 other requests in flight.

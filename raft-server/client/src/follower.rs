@@ -1,21 +1,25 @@
 //! Positions and waits of a typed client.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use raft_server_node::Position;
 use raft_server_node::typed::{EncodingError, RequestTypes, encode};
 use raft_server_protocol::commands::StoreRefusal;
 use raft_server_protocol::wire::{
-    POSITIONED_VARIANT, Positioned, PositionedRequest, Response, TypedRequest,
+    POSITIONED_VARIANT, Positioned, PositionedRequest, Refusal, Response, ResponseBody,
+    TypedRequest,
 };
 use tokio::time::Instant;
 
 use crate::connection::{NodeConnection, RequestError};
 use crate::error::Error;
 use crate::exchange::Exchange;
+use crate::handle::Client;
 use crate::nodes::{NodeIndex, Nodes, Target};
 use crate::progress::{Progress, RetrySafety};
 use crate::typed::{TypedClient, decoded, encoded};
@@ -25,10 +29,13 @@ const WAIT_TIME: Duration = Duration::from_secs(20);
 
 /// The answers to one query, as they change ([`TypedClient::follow`]).
 pub struct Follower<M> {
-    client: TypedClient<M>,
+    client: Client,
+    types: PhantomData<fn(M)>,
     query: Result<Bytes, EncodingError>,
     /// The digest and the position of the last answer that was returned.
     last: Option<(u64, Position)>,
+    /// The wait of a call that was dropped. The node still holds it, so the next call goes on with it.
+    pending: Option<BoxFuture<'static, Result<(Positioned, Bytes), Error>>>,
 }
 
 /// A request, and for a wait the time at which it ends at whichever node it has reached.
@@ -60,27 +67,20 @@ impl<M: RequestTypes> TypedClient<M> {
         position: Position,
     ) -> Result<(M::Answer, Position), Error> {
         let request = PositionedRequest::Query(position.to_string(), encoded(query)?);
-        let (head, answer) = self.at_any_node(request, Duration::ZERO).await?;
+        let (head, answer) = at_any_node(self.client().clone(), request, Duration::ZERO).await?;
         Ok((decoded(&answer)?, position_in(&head)?))
     }
 
     /// Follows a query, instead of polling it.
     #[must_use]
     pub fn follow(&self, query: &M::Query) -> Follower<M> {
-        Follower { client: self.clone(), query: encode(query), last: None }
-    }
-
-    async fn at_any_node(
-        &self,
-        request: PositionedRequest,
-        wait: Duration,
-    ) -> Result<(Positioned, Bytes), Error> {
-        let (caller, request) =
-            (&self.client().caller, Until(request, Some(Instant::now() + wait)));
-        let deadline = caller.deadline() + wait;
-        let (result, _) =
-            caller.call(Target::AnyNode, request, RetrySafety::Idempotent, deadline).await?;
-        result.map_err(Error::Refused)
+        Follower {
+            client: self.client().clone(),
+            types: PhantomData,
+            query: encode(query),
+            last: None,
+            pending: None,
+        }
     }
 }
 
@@ -97,7 +97,9 @@ impl<M: RequestTypes> Follower<M> {
             let known = self.last.map(|(digest, position)| (digest, position.to_string()));
             let wait = if known.is_some() { WAIT_TIME } else { Duration::ZERO };
             let request = PositionedRequest::Wait { known, milliseconds: 0, query: query.clone() };
-            let waited = self.client.at_any_node(request, wait).await;
+            let begin = || Box::pin(at_any_node(self.client.clone(), request, wait)) as _;
+            let waited = self.pending.get_or_insert_with(begin).await;
+            self.pending = None;
             if matches!(waited, Err(Error::Invalid { .. })) {
                 self.last = None;
             }
@@ -146,6 +148,16 @@ impl Exchange for Until {
         received: Self::Received,
         progress: &mut Progress,
     ) -> Result<Option<Self::Result>, Error> {
+        // Any other member may serve it, also one that this one would not name.
+        let is_unfit = matches!(
+            received.0.body,
+            ResponseBody::Refused(
+                Refusal::NotReady | Refusal::NoLeader | Refusal::NotLeader { .. }
+            )
+        );
+        if is_unfit && matches!(at.0, Target::AnyNode) {
+            nodes.avoid(at.1);
+        }
         Ok(match TypedRequest::conclude(nodes, at, received, progress)? {
             Some(Ok(result)) => {
                 Some(Ok(Positioned::of(&result).map_err(|it| Error::Protocol(it.to_string()))?))
@@ -154,6 +166,18 @@ impl Exchange for Until {
             None => None,
         })
     }
+}
+
+async fn at_any_node(
+    client: Client,
+    request: PositionedRequest,
+    wait: Duration,
+) -> Result<(Positioned, Bytes), Error> {
+    let (request, deadline) =
+        (Until(request, Some(Instant::now() + wait)), client.caller.deadline() + wait);
+    let (result, _) =
+        client.caller.call(Target::AnyNode, request, RetrySafety::Idempotent, deadline).await?;
+    result.map_err(Error::Refused)
 }
 
 fn position_in(head: &Positioned) -> Result<Position, Error> {

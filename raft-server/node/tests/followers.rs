@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use raft_server_node::typed::{TypedError, answer_digest};
 use raft_server_node::{HistoryId, Position, ReadError};
+use serde::{Serialize, Serializer};
 use tokio::time::{Instant, timeout};
 
 use super::managed::Three;
@@ -73,4 +74,45 @@ fn answers_differ_by_the_order_of_any_list_and_not_by_that_of_a_set() {
     assert_ne!(of_list([1, 2]), of_list([2, 1]));
     let of_set = || answer_digest(&(0..100).collect::<HashSet<u8>>(), &[]);
     assert_eq!(of_set(), of_set());
+    let of_pairs = || answer_digest(&Pairs((0..100).zip(0..100).collect()), &[]);
+    assert_eq!(of_pairs(), of_pairs());
+    let of_ranking = |pairs| answer_digest(&Ranking(pairs), &[]);
+    assert_ne!(of_ranking([(1, 1), (2, 2)]), of_ranking([(2, 2), (1, 1)]));
+}
+
+struct Pairs(std::collections::HashMap<u8, u8>);
+
+/// A map that keeps its order.
+struct Ranking([(u8, u8); 2]);
+
+impl Serialize for Pairs {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_seq(self.0.iter())
+    }
+}
+
+impl Serialize for Ranking {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_map(self.0)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiter_is_sent_away_also_while_others_hold_all_turns() {
+    let three = Three::of(|_| alarms()).await;
+    let mut waiters =
+        Vec::from_iter((0..17).map(|_| three.node(1).waiter(vec![0].into()).unwrap()));
+    three.alarms(1).propose(&(0, 0)).await.unwrap();
+    let (last, others) = waiters.split_last_mut().unwrap();
+    let _turns = futures_util::future::join_all(others.iter_mut().map(|it| it.changed())).await;
+    three.site.part(&[1]);
+    timeout(Duration::from_millis(2_050), last.changed()).await.unwrap().unwrap_err();
+}
+
+#[test]
+fn managed_machine_stays_unwind_safe() {
+    fn is_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>(value: T) -> T {
+        value
+    }
+    assert_eq!(is_safe(alarms()).restored_from(), None);
 }

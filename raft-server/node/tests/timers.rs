@@ -263,6 +263,19 @@ async fn cluster_gets_a_context_by_an_upgrade_and_the_time_begins_at_the_switch(
 }
 
 #[tokio::test(start_paused = true)]
+async fn member_that_has_not_replayed_the_switch_stamps_its_command() {
+    let both = |_| Managed::new(Upgrade::<_, Alarms>::new(Timeless::<1>));
+    let mut three = Three::of(both).await;
+    sleep(3_600 * SECOND).await;
+    let id = three.leader_id() % 3 + 1;
+    three.site.apply_time = SECOND / 10;
+    let node = three.builder(id).await.managed(both(id)).start().await.unwrap();
+    assert_eq!(node.machine_versions(), Some((1, 2)));
+    let (time, ..) = TypedHandle::<Alarms>::new(node).propose(&(0, 0)).await.unwrap();
+    assert!(time > 3_600 * SECOND, "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn program_that_adds_or_removes_the_context_within_a_version_stops_alone() {
     let mut without = Three::of(|_| Managed::new(InMemory(Timeless::<2>))).await;
     assert!(without.refusal(3, alarms()).await.contains("add a context with the next one"));

@@ -172,6 +172,9 @@ impl NodeHandle {
     ) -> Result<Vec<Bytes>, CommandError> {
         if view.timekeeping_now().is_some() {
             self.begun().await?;
+        } else if view.timekeeping().is_some() && !view.state().has_begun {
+            // The cluster may have switched long ago. A bare entry would be executed there with the time of the last stamp.
+            self.catch_up().await?;
         }
         let entries: Result<Vec<_>, _> =
             commands.into_iter().map(|it| view.entry(id, it)).collect();

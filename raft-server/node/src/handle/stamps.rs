@@ -21,7 +21,7 @@ use crate::managed::timekeeping::{LeaderTime, Survey, Timekeeping};
 /// How long the response of a member is expected.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A survey waits no longer for further voters once a majority has responded, but disagrees.
+/// A survey waits no longer for further voters once a majority has responded without agreeing.
 const DISAGREEMENT_WAIT: Duration = Duration::from_millis(200);
 
 /// Dates that are this close agree.
@@ -131,7 +131,7 @@ impl NodeHandle {
         }
         let begun = keeping.now();
         let dates = self.survey(keeping, begun).await;
-        let life = if dates.is_some() { SURVEY_LIFE } else { FAILURE_PAUSE };
+        let life = if dates.is_some() || keeping.has_date() { SURVEY_LIFE } else { FAILURE_PAUSE };
         *last.insert(Survey { begun, expires: keeping.now().saturating_add(nanos(life)), dates })
     }
 
@@ -153,8 +153,11 @@ impl NodeHandle {
             let bounds = majority_dates(&mut dates, voters);
             let wait_max = match bounds {
                 Some([earliest, latest]) if latest - earliest <= nanos(AGREEMENT) => return bounds,
-                Some(_) => DISAGREEMENT_WAIT,
-                None => RESPONSE_TIME_MAX,
+                // Those that do not count have responded, too.
+                _ if dates.len() + members.voters.len() - voters > members.voters.len() / 2 => {
+                    DISAGREEMENT_WAIT
+                }
+                Some(_) | None => RESPONSE_TIME_MAX,
             };
             let waited = || keeping.now().saturating_sub(begun);
             let left = wait_max.saturating_sub(Duration::from_nanos(waited()));

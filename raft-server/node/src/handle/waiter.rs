@@ -13,7 +13,7 @@ use crate::consistency::Consistency;
 use crate::error::ReadError;
 use crate::mailbox::PromptApply;
 use crate::managed::view::ManagedView;
-use crate::managed::waiters::{Affected, Signal};
+use crate::managed::waiters::Signal;
 use crate::typed::Topic;
 
 /// The least time between two queries of one waiter.
@@ -46,7 +46,12 @@ impl NodeHandle {
     /// # Errors
     /// If the state machine is not [managed](crate::typed::Managed).
     pub fn waiter(&self, query: Bytes) -> Result<Waiter, ReadError> {
-        let view = self.shared().managed.clone().ok_or(ReadError::NotManaged)?;
+        let view = self
+            .shared()
+            .managed
+            .clone()
+            .filter(|it| it.has_waiters)
+            .ok_or(ReadError::NotManaged)?;
         let (topic, dismissals) = (view.topic(&query), view.waiters().dismissals().0);
         let signal = view.waiters().join(topic);
         let (node, seen) = (self.clone(), signal.count.load(Ordering::Acquire));
@@ -77,31 +82,55 @@ impl Waiter {
     /// A call that is dropped misses nothing.
     ///
     /// # Errors
-    /// When this node cannot confirm that it is up to date. Wait at another member.
+    /// As [`dismissed`](Self::dismissed), once for each dismissal.
     pub async fn changed(&mut self) -> Result<OwnedSemaphorePermit, ReadError> {
+        let outcome = tokio::select! {
+            biased;
+            reason = self.dismissed() => Err(reason),
+            turn = self.turn_after_change() => Ok(turn),
+        };
         let waiters = self.view.waiters();
-        let raised = self.signal.raised.notified();
-        self.node.watch_for_waiters(&self.view);
-        if self.signal.count.load(Ordering::Acquire) == self.seen {
-            raised.await;
-        } else {
-            drop(raised);
-        }
-        if self.next_query > Instant::now() {
-            sleep_until(self.next_query).await;
-        }
-        let turn = Arc::clone(&waiters.turns).acquire_owned().await.expect("it is never closed");
-        // A switch gives the query its topic.
+        self.dismissals = waiters.dismissals().0;
+        let (turn, seen) = outcome?;
+        (self.seen, self.next_query) = (seen, Instant::now() + QUERY_PAUSE);
+        // A switch gives the query its topic. What was notified since then has not reached this waiter.
         let topic = self.view.topic(&self.query);
         if topic != self.topic {
             self.signal = waiters.join(topic);
             waiters.leave(std::mem::replace(&mut self.topic, topic));
+            self.seen = self.signal.count.load(Ordering::Acquire).wrapping_sub(1);
         }
-        self.seen = self.signal.count.load(Ordering::Acquire);
-        self.next_query = Instant::now() + QUERY_PAUSE;
-        let (dismissals, reason) = waiters.dismissals();
-        let is_dismissed = std::mem::replace(&mut self.dismissals, dismissals) != dismissals;
-        reason.filter(|_| is_dismissed).map_or(Ok(turn), Err)
+        Ok(turn)
+    }
+
+    /// Returns why this node cannot confirm that it is up to date, when that happens. Wait at another member then.
+    pub async fn dismissed(&self) -> ReadError {
+        let waiters = self.view.waiters();
+        loop {
+            let dismissed = waiters.dismissed.notified();
+            self.node.watch_for_waiters(&self.view);
+            match waiters.dismissals() {
+                (count, Some(reason)) if count != self.dismissals => return reason,
+                _ => dismissed.await,
+            }
+        }
+    }
+
+    /// A turn, and the count of the signal that a query now covers.
+    async fn turn_after_change(&self) -> (OwnedSemaphorePermit, u64) {
+        let (raised, count) =
+            (self.signal.raised.notified(), || self.signal.count.load(Ordering::Acquire));
+        if count() == self.seen {
+            raised.await;
+        }
+        if self.next_query > Instant::now() {
+            sleep_until(self.next_query).await;
+        }
+        // A query beside the state machine sees a change only once a flush that groups share is complete.
+        let seen = count();
+        Box::pin(self.node.shared().applied_to(self.node.position().index)).await;
+        let turn = Arc::clone(&self.view.waiters().turns).acquire_owned().await;
+        (turn.expect("it is never closed"), seen)
     }
 }
 
@@ -115,6 +144,6 @@ impl Drop for Watch {
     /// A waiter that has come meanwhile starts the next watch.
     fn drop(&mut self) {
         self.0.waiters().end_watch();
-        self.0.waiters().wake(&Affected::Everything);
+        self.0.waiters().dismissed.notify_waiters();
     }
 }

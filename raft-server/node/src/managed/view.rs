@@ -1,8 +1,8 @@
 //! What a managed state machine shares with the handles and the driver of its node.
 
 use std::collections::VecDeque;
-use std::panic::catch_unwind;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
+use std::panic::{RefUnwindSafe, UnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -44,6 +44,8 @@ pub struct ManagedView {
     pub(crate) compares_commands: AtomicBool,
     /// `None` unless a version of the machine has a context.
     context: Option<Box<(Timekeeping, TopicOf)>>,
+    /// Whether its state machine wakes waiters. That of a shard does not.
+    pub(crate) has_waiters: bool,
     /// Created for the first waiter.
     waiters: OnceLock<Box<Waiters>>,
 }
@@ -69,6 +71,10 @@ pub(crate) struct ViewState {
     pub(crate) has_threads: bool,
 }
 
+// The handles were released with these traits. No code of the program runs under its locks.
+impl UnwindSafe for ManagedView {}
+impl RefUnwindSafe for ManagedView {}
+
 impl ManagedView {
     /// For a program with these versions at most. `check` tells whether a command decodes in a version.
     #[must_use]
@@ -88,13 +94,15 @@ impl ManagedView {
             reached,
             compares_commands,
             context,
+            has_waiters: false,
             waiters,
         }
     }
 
-    /// For a machine that has a context from a version on.
+    /// For a [`Managed`](crate::typed::Managed) machine, which may have a context from a version on.
     pub(crate) fn with_context(self, since: Option<u32>, topic: TopicOf) -> Self {
-        Self { context: since.map(|since| Box::new((Timekeeping::new(since), topic))), ..self }
+        let context = since.map(|since| Box::new((Timekeeping::new(since), topic)));
+        Self { context, has_waiters: true, ..self }
     }
 
     /// A node is about to start with the state machine.
@@ -129,10 +137,8 @@ impl ManagedView {
         self.waiters.get_or_init(Box::default)
     }
 
-    /// Call it once queries see the change.
+    /// A waiter that comes later misses nothing: its first read is linearizable.
     pub(crate) fn wake(&self, affected: &Affected) {
-        // A waiter that comes later queries the new state, also beside the state machine.
-        fence(Ordering::SeqCst);
         self.waiters.get().inspect(|it| it.wake(affected));
     }
 

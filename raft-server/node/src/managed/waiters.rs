@@ -27,6 +27,7 @@ pub(crate) enum Affected {
 pub(crate) struct Waiters {
     state: Mutex<State>,
     pub(crate) turns: Arc<Semaphore>,
+    pub(crate) dismissed: Notify,
 }
 
 /// Wakes the waiters of one topic.
@@ -72,7 +73,6 @@ impl Waiters {
         }
     }
 
-    /// Call it once queries see the change.
     pub(crate) fn wake(&self, affected: &Affected) {
         let signals = &self.state().signals;
         let raise = |(signal, _): &(Arc<Signal>, usize)| {
@@ -94,7 +94,7 @@ impl Waiters {
         let mut state = self.state();
         state.dismissals = (state.dismissals.0 + 1, Some(reason));
         drop(state);
-        self.wake(&Affected::Everything);
+        self.dismissed.notify_waiters();
     }
 
     pub(crate) fn dismissals(&self) -> (u64, Option<ReadError>) {
@@ -121,6 +121,10 @@ impl Waiters {
 
 impl Default for Waiters {
     fn default() -> Self {
-        Self { state: Mutex::default(), turns: Arc::new(Semaphore::new(QUERIES_MAX)) }
+        Self {
+            state: Mutex::default(),
+            dismissed: Notify::new(),
+            turns: Arc::new(Semaphore::new(QUERIES_MAX)),
+        }
     }
 }

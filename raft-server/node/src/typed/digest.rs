@@ -12,7 +12,7 @@ pub(super) fn of_value(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     of_part::<false>(value)
 }
 
-/// For an answer, whose order may be all that changes: only maps and sets have none.
+/// For an answer, whose order may be all that changes: only hash tables have none.
 pub(super) fn of_answer(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     of_part::<true>(value)
 }
@@ -49,7 +49,7 @@ impl<const IS_ANSWER: bool> Digest<IS_ANSWER> {
     fn add(&mut self, part: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         let part = of_part::<IS_ANSWER>(part).ok_or(Error)?;
         self.value = if self.is_ordered {
-            mixed(self.value, part)
+            mixed(self.value, if IS_ANSWER { mixed(self.key, part) } else { part })
         } else {
             self.value.wrapping_add(mixed(self.key, part))
         };
@@ -63,8 +63,12 @@ fn is_list<T>() -> bool {
     lists.iter().any(|list| type_name::<T>().starts_with(&list[..list.len() - "()>".len()]))
 }
 
-fn is_set<T>() -> bool {
-    type_name::<T>().split('<').next().is_some_and(|name| name.ends_with("Set"))
+/// Whether a collection or an iterator has the order of a hash table, which differs from one instance to the next.
+fn is_hashed<T>() -> bool {
+    let name = type_name::<T>();
+    let keeps_order =
+        is_list::<T>() || ["&indexmap::", "&alloc::"].iter().any(|it| name.starts_with(it));
+    !keeps_order && (name.contains("hash") || name.contains("Hash"))
 }
 
 macro_rules! methods {
@@ -124,8 +128,17 @@ impl<const IS_ANSWER: bool> Serializer for Digest<IS_ANSWER> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(mut self, items: I) -> Result<u64, Error> {
-        self.is_ordered = if IS_ANSWER { !is_set::<I>() } else { is_list::<I>() };
+        self.is_ordered = if IS_ANSWER { !is_hashed::<I>() } else { is_list::<I>() };
         items.into_iter().try_for_each(|item| self.add(&item)).map(|()| self.value)
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        pairs: I,
+    ) -> Result<u64, Error> {
+        let mut map = Self { is_ordered: IS_ANSWER && !is_hashed::<I>(), ..Self::UNORDERED };
+        let add = |(key, value)| ser::SerializeMap::serialize_entry(&mut map, &key, &value);
+        pairs.into_iter().try_for_each(add).map(|()| map.value)
     }
 
     fn is_human_readable(&self) -> bool {

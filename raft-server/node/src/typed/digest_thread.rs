@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::num::NonZeroU64;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -24,6 +24,10 @@ pub(super) struct DigestThread {
     /// Set while digests take too long for the default interval.
     interval: Option<NonZeroU64>,
 }
+
+// `Managed` was released with these traits. A panic of the thread ends there, and leaves nothing half changed here.
+impl UnwindSafe for DigestThread {}
+impl RefUnwindSafe for DigestThread {}
 
 impl DigestThread {
     /// Begins the digest of the state after this entry, unless the last one still runs or has taken too long.

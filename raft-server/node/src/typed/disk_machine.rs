@@ -56,8 +56,8 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
         self.execute(context.id(), command)
     }
 
-    /// As [`TypedMachine::next_timer`](super::TypedMachine::next_timer). It is called after each batch, so keep the deadlines
-    /// in an index.
+    /// As [`TypedMachine::next_timer`](super::TypedMachine::next_timer). It is called before each commit and in each tick, so keep the
+    /// deadlines in an index. As `execute` does, it must see the effects that are not committed yet.
     ///
     /// # Errors
     /// The node stops.

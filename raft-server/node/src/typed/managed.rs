@@ -301,18 +301,18 @@ impl<M: Versioned> Managed<M> {
             .inspect(|(it, clock)| it.publish_clock(clock));
     }
 
-    /// Tells the leader's ticks and the waiters what has changed. Queries must see it by now.
-    fn publish_changes(&mut self) -> Result<(), StorageFailure> {
+    /// Comes before a flush: a machine that shares its write with others gets no call until that is complete.
+    fn publish_next_timer(&mut self) -> Result<(), StorageFailure> {
+        let Some(keeping) = self.view.timekeeping_in(self.machine.version()) else { return Ok(()) };
         self.publish_clock();
-        let affected = std::mem::take(&mut self.affected);
-        if matches!(affected, Affected::Nothing) {
-            return Ok(());
-        }
-        if let Some(keeping) = self.view.timekeeping_in(self.machine.version()) {
+        if !matches!(self.affected, Affected::Nothing) {
             keeping.publish_next_timer(self.machine.earliest_deadline()?);
         }
-        self.view.wake(&affected);
         Ok(())
+    }
+
+    fn wake_waiters(&mut self) {
+        self.view.wake(&std::mem::take(&mut self.affected));
     }
 
     fn encoded(&self) -> Bytes {
@@ -330,7 +330,7 @@ impl<M: Versioned> Managed<M> {
         (self.flushed, self.outputs) = (at, (at.max(self.engine_index), 0));
         (self.clock, self.affected) = (clock, Affected::Everything);
         self.publish();
-        self.publish_changes()
+        self.publish_next_timer().map(|()| self.wake_waiters())
     }
 
     /// Replaces the file, unless that would put it ahead of the engine.
@@ -444,11 +444,12 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
+        self.publish_next_timer()?;
         if applied.index > self.engine_index {
             self.machine.flush(applied)?;
         }
         self.flushed = applied.index;
-        self.publish_changes()?;
+        self.wake_waiters();
         let is_due = self.file.as_ref().is_some_and(|it| self.unrecorded_bytes >= it.record_bytes);
         if is_due { self.write_record() } else { Ok(()) }
     }

@@ -44,14 +44,17 @@ impl ProgramTable {
         let malformed = |error| malformed(path, text, error);
         let file = DeTable::parse(text).map_err(malformed)?.into_inner().remove(*name);
         let value = file.expect("it was found in this text");
-        let (span, mut value) = (value.span(), value.into_inner());
-        if let DeValue::Table(table) = &mut value {
+        let (span, value) = (value.span(), value.into_inner());
+        if let DeValue::Table(table) = &value {
             keys_of::<T>().map_or(Ok(()), |valid| check_keys(path, text, table, valid))?;
-            for (key, default) in DeTable::parse(defaults).map_err(malformed)?.into_inner() {
-                table.entry(key).or_insert(default);
-            }
         }
-        T::deserialize(ValueDeserializer::from(Spanned::new(span, value))).map_err(malformed)
+        let defaults = DeValue::Table(DeTable::parse(defaults).map_err(malformed)?.into_inner());
+        let decoded = |depth| {
+            let merged = Spanned::new(span.clone(), with_defaults(value.clone(), &defaults, depth));
+            T::deserialize(ValueDeserializer::from(merged)).map_err(malformed)
+        };
+        // An inner table that names another variant of an enum replaces its default.
+        decoded(usize::MAX).or_else(|error| decoded(1).map_err(|_| error))
     }
 
     /// For a program that declares no settings.
@@ -59,6 +62,17 @@ impl ProgramTable {
         let detail = format!("this program has no settings of its own: remove [{}]", self.name);
         FileError::Malformed { path: self.path.clone(), detail }
     }
+}
+
+/// Adds the keys that a table lacks, down to this depth.
+fn with_defaults<'a>(mut value: DeValue<'a>, defaults: &DeValue<'a>, depth: usize) -> DeValue<'a> {
+    if let (DeValue::Table(table), DeValue::Table(defaults), 1..) = (&mut value, defaults, depth) {
+        for (key, default) in defaults {
+            let own = table.entry(key.clone()).or_insert_with(|| default.clone()).get_mut();
+            *own = with_defaults(own.clone(), default.get_ref(), depth - 1);
+        }
+    }
+    value
 }
 
 /// The settings of a file without the table. `defaults` is the content of such a table.
@@ -153,6 +167,19 @@ mod tests {
         let written = new_table(DEFAULTS).replace(&format!("[{PROGRAM}]"), "[shop]");
         assert_eq!(decoded(&written), own(100));
         assert_eq!(decoded(&written.replace("# tick_ms = 100", "tick_ms = 5")), own(5));
+    }
+
+    #[test]
+    fn inner_table_keeps_its_other_defaults_and_another_variant_replaces_the_default_one() {
+        type Inner<T> = std::collections::BTreeMap<String, T>;
+        fn decoded<T: DeserializeOwned>(text: &str, defaults: &str) -> T {
+            let mut file = DeTable::parse(text).unwrap().into_inner();
+            let table = ProgramTable::take_named("shop", Path::new("node.toml"), text, &mut file);
+            table.unwrap().decode::<Inner<T>>(defaults).unwrap().remove("own").unwrap()
+        }
+        let limits: Inner<u8> = decoded("shop.own.a = 5", "own.a = 1\nown.b = 2");
+        assert_eq!(Vec::from_iter(limits.into_values()), [5, 2]);
+        assert_eq!(decoded::<Result<u8, u8>>("shop.own.Err = 5", "own.Ok = 1"), Err(5));
     }
 
     #[test]

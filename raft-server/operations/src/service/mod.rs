@@ -175,8 +175,8 @@ impl<M: Versioned> Service<M> {
     /// Declares the table of the configuration file that is named after the program. `check` verifies it.
     ///
     /// `defaults` is its content in TOML, with comments: `init` and `config reference` show that text, and a file overrides
-    /// it key by key. When a node starts, `configure` gets the values, and adds tasks, metrics or `authorize`. Nodes may have
-    /// different values, so the state machine must not depend on them.
+    /// it key by key. When a node starts, `configure` gets the values, and adds tasks, metrics or an `authorize`, which
+    /// has to consent beside the service's own. Nodes may have different values, so the state machine must not depend on them.
     ///
     /// # Panics
     /// If `defaults` is no `T`, or if this is called twice.
@@ -328,7 +328,16 @@ impl<M: Versioned> Service<M> {
     fn configured(self, config: &Config) -> Result<Self, Failure> {
         let table = config.program_table.as_ref();
         let configured = match self.settings.clone() {
-            Some((_, configure)) => configure(self, table),
+            Some((_, configure)) => {
+                // An `authorize` for the settings must not remove a restriction that was declared beside them.
+                let outer = Arc::clone(&self.authorize);
+                configure(self.authorize(|_, _| Ok(())), table).map(|service| {
+                    let inner = Arc::clone(&service.authorize);
+                    service.authorize(move |name, action| {
+                        outer(name, action).and_then(|()| inner(name, action))
+                    })
+                })
+            }
             None => table.map_or(Ok(self), |table| Err(table.refusal())),
         };
         configured.map_err(|error| Failure::new(Exit::Config, error))

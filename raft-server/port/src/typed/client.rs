@@ -153,11 +153,20 @@ impl<'a, M: RequestTypes> Client<'a, M> {
         let busy = || Refusal::Busy { retry_after_ms: 1_000, reason: reason.to_owned() };
         let (_room, end) = (room.ok_or_else(busy)?, Instant::now() + time_max.min(WAIT_TIME_MAX));
         let mut waiter = self.port.admin.node.waiter(query.clone()).map_err(Failure::Read)?;
-        // The futures are large, and a wait spends its time without them.
-        Box::pin(self.begin_wait(known.map(|(_, position)| position))).await?;
-        let (mut turn, mut stop) = (None, self.stop.clone());
+        let (mut turn, mut stop, mut has_begun) = (None, self.stop.clone(), false);
         loop {
-            let answer = Box::pin(self.answer(query, turn.take())).await?;
+            // The future is large, and a wait spends its time without it.
+            let answer = Box::pin(async {
+                if !std::mem::replace(&mut has_begun, true) {
+                    self.begin_wait(known.map(|(_, position)| position)).await?;
+                }
+                self.answer(query, turn.take()).await
+            });
+            let answer = tokio::select! {
+                biased;
+                answer = answer => answer?,
+                reason = waiter.dismissed() => return Err(Failure::Read(reason)),
+            };
             let digest = of_program(|| {
                 Ok(answer_digest(&decode::<M::Answer>(&answer.bytes)?, &answer.bytes))
             })?;

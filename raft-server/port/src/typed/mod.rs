@@ -35,6 +35,14 @@ pub enum Action<'a, M: RequestTypes> {
     Administer(&'static str),
 }
 
+impl<M: RequestTypes> Clone for Action<'_, M> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<M: RequestTypes> Copy for Action<'_, M> {}
+
 /// Decides on an action by the name in the client's certificate. It runs on the node's runtime, and must not block.
 pub type Authorize<M> = Arc<dyn Fn(&str, Action<'_, M>) -> Result<(), BoxError> + Send + Sync>;
 

@@ -69,14 +69,23 @@ pub(in crate::typed) async fn accept<M: RequestTypes + 'static>(
             Some(_) = connections.join_next() => continue,
             next = next => next,
         };
-        let Ok((stream, from)) = accepted else {
+        let Ok((stream, from)) = accepted.inspect_err(|error| {
+            if let Some(suppressed) = context.close_log.allow() {
+                tracing::warn!(target: TARGET, %error, suppressed, "cannot accept a connection: check the limit of open files");
+            }
+        }) else {
             sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let (tls, context, port, stop) =
+        let (tls, context, port, mut stop) =
             (tls.clone(), Arc::clone(&context), Arc::clone(&port), stop.clone());
         connections.spawn(async move {
-            match authenticate(&context, &tls, stream, permit).await {
+            let authenticated = tokio::select! {
+                biased;
+                _ = stop.wait_for(|stop| *stop) => return,
+                authenticated = authenticate(&context, &tls, stream, permit) => authenticated,
+            };
+            match authenticated {
                 Ok((stream, identity, _slot)) => {
                     serve(stream, from, &Client::new(&port, &identity, stop.clone()), stop).await;
                 }

@@ -76,7 +76,7 @@ impl Problem {
             }
             Failure::OutputUnsent => with(
                 Effect::Executed,
-                Self::unavailable("the output has no room now: send it again"),
+                Self::unavailable("the output has no room now: with a session, repeat the command"),
             ),
             other @ (Failure::Refused(_) | Failure::Read(_) | Failure::Command(_)) => {
                 Self::of_response(other.into_response(&client.port.admin))
@@ -90,7 +90,8 @@ impl Problem {
         } else if let ResponseBody::Refused(refusal) = response {
             Self::unavailable(refusal)
         } else {
-            let message = "the outcome is unknown: send it again with the same session and serial";
+            let message =
+                "the outcome is unknown: repeat a command only with the same session and serial";
             Self { effect: Effect::Unknown, ..Self::unavailable(message) }
         }
     }
