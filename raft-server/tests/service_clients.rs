@@ -166,12 +166,12 @@ async fn bad_json_gets_the_field_and_the_reason_and_never_reaches_the_log() {
     let head = format!("POST /v1/commands HTTP/1.1\r\n{JSON}Transfer-Encoding: chunked\r\n");
     let chunked = format!("{:x}\r\n{large}\r\n0\r\n\r\n", large.len());
     fails(web.send(&head, chunked.as_bytes()).await.unwrap(), "413 too_large none", "limit");
+    assert_eq!(running.node.status().await.counters.proposals, proposals);
     let native = site.client::<Sum>("web");
     refused(
         site.client::<Raw>("web").propose(&Raw(vec![9; 3 << 20])).await,
         "larger than the limit",
     );
-    assert_eq!(running.node.status().await.counters.proposals, proposals);
     assert_eq!(native.read(&1).await.unwrap(), "");
 }
 

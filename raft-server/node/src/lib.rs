@@ -75,6 +75,7 @@ mod capture;
 mod clock;
 mod consistency;
 mod diagnosis;
+mod digest;
 mod disk_budget;
 mod driver;
 mod encoding;

@@ -5,12 +5,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
-use raft_core::{LogIndex, NodeId};
+use raft_core::{LogIndex, MembershipChange, NodeId};
 use raft_server_node::typed::{
     Capture, CommandId, Context, DiskMachine, InMemory, IncomingState, Managed, OnDisk,
     RequestTypes, Timers, Topic, TypedHandle, TypedMachine, Upgrade, decode, encode,
 };
-use raft_server_node::{BoxError, CommandError};
+use raft_server_node::{BoxError, CommandError, SnapshotOptions};
+use raft_storage::MemSnapshotStore;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -131,6 +132,8 @@ impl Three {
 #[tokio::test(start_paused = true)]
 async fn timer_fires_on_time_after_an_idle_hour_in_which_nothing_was_written() {
     let three = Three::of(|_| alarms()).await;
+    // The leader records that the history is established, after its first hour.
+    sleep(3_600 * SECOND).await;
     for (key, at) in (0..).zip(1..=3) {
         let idle = three.last_index().await;
         sleep(3_600 * SECOND).await;
@@ -204,8 +207,7 @@ async fn witness_decides_between_two_dates() {
     three.site.set_date(3, YEAR);
     let members = super::site::voters(&[1, 2, 3]).with_witness(NodeId(3));
     for id in 1..=3 {
-        let snapshots =
-            raft_server_node::SnapshotOptions::new(raft_storage::MemSnapshotStore::default());
+        let snapshots = SnapshotOptions::new(MemSnapshotStore::default());
         let node = three.site.without_machine(id).bootstrap(members.clone()).snapshots(snapshots);
         let node = if id == 3 { node.witness() } else { node.managed(alarms()) };
         three.site.nodes.insert(id, node.start().await.unwrap());
@@ -268,10 +270,16 @@ async fn member_that_has_not_replayed_the_switch_stamps_its_command() {
     let mut three = Three::of(both).await;
     sleep(3_600 * SECOND).await;
     let id = three.leader_id() % 3 + 1;
+    three.site.wipe(&[id]).await;
+    three.site.change(id % 3 + 1, MembershipChange::Remove { node: NodeId(id) }).await;
+    let snapshots = SnapshotOptions::new(MemSnapshotStore::default());
     three.site.apply_time = SECOND / 10;
-    let node = three.builder(id).await.managed(both(id)).start().await.unwrap();
+    let node = three.site.builder(4).snapshots(snapshots).managed(both(4)).start().await.unwrap();
     assert_eq!(node.machine_versions(), Some((1, 2)));
-    let (time, ..) = TypedHandle::<Alarms>::new(node).propose(&(0, 0)).await.unwrap();
+    let (joiner, info) = (TypedHandle::<Alarms>::new(node).time_max(3 * LONG), Default::default());
+    let added =
+        three.site.change(id % 3 + 1, MembershipChange::AddLearner { node: NodeId(4), info });
+    let (time, ..) = tokio::join!(joiner.propose(&(0, 0)), added).0.unwrap();
     assert!(time > 3_600 * SECOND, "{time:?}");
 }
 

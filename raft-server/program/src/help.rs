@@ -6,6 +6,9 @@ use clap::{Arg, Command};
 use raft_server_operations::config::ProgramKind;
 use raft_server_protocol::program_name::PROGRAM;
 
+/// Ends the help of the commands that save a snapshot.
+pub(crate) const FOR_ETCD: &str = " (for etcd's tools, use `etcdctl snapshot save`)";
+
 /// Whether this program is a service, whose help hides the flags of the key-value server.
 pub(crate) fn is_service() -> bool {
     ProgramKind::of_process() == ProgramKind::Typed

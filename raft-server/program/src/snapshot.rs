@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use raft_server_operations::server::restore::ClusterIdRule;
 
 use crate::config_args::ConfigArgs;
-use crate::help::of_key_value;
+use crate::help::{FOR_ETCD, of_key_value};
 use crate::output::Format;
 use crate::term_floor_args::TermFloorArgs;
 use crate::verbs;
@@ -23,9 +23,6 @@ pub(crate) enum SnapshotCommand {
     #[command(after_help = RESTORE_HELP)]
     Restore(Box<RestoreArgs>),
 }
-
-/// Ends the help of the commands that save a snapshot.
-pub(crate) const FOR_ETCD: &str = " (for etcd's tools, use `etcdctl snapshot save`)";
 
 /// How a cluster is restored.
 const RESTORE_HELP: &str = "\

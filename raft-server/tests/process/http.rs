@@ -84,10 +84,10 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
     // A message that was on its way may name a leader once more, for an election timeout.
     let not_ready = poll::until_blocking(
-        || Some(get(&cluster, "/readyz")).filter(|page| page.starts_with("HTTP/1.1 503")),
-        || format!("the node stays ready: {}", get(&cluster, "/readyz")),
+        || Some(get(&cluster, "/readyz")).filter(|page| page.contains("no leader is known")),
+        || format!("the node keeps its leader: {}", get(&cluster, "/readyz")),
     );
-    assert!(not_ready.contains("no leader is known"), "{not_ready}");
+    assert!(not_ready.starts_with("HTTP/1.1 503"), "{not_ready}");
     // The last messages of the others are recent for some hundred milliseconds.
     for part in
         ["2 of 3 voters are needed, contact with 1 only", "peers: no connection to node 2: "]

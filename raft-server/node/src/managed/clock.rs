@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use raft_core::{LogId, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::typed::Context;
+use super::context::Context;
 
 /// The date waits for clocks that were set back by up to this, instead of going back.
 const HOLD_MAX: u64 = 60_000_000_000;

@@ -2,6 +2,7 @@
 //! The formats are in docs/internals/managed-machines.md.
 
 pub(crate) mod clock;
+pub(crate) mod context;
 pub(crate) mod envelope;
 pub(crate) mod record;
 pub(crate) mod record_file;

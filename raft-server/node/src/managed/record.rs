@@ -12,6 +12,7 @@ use raft_core::{LogId, Prng};
 use serde::{Deserialize, Serialize};
 
 use super::envelope::{CommandId, Envelope, Outcome};
+use crate::digest::of_unordered_bytes;
 
 /// These two belong to the format: all members must evict the same sessions.
 const SESSIONS_OF_OWNER_MAX: usize = 10_000;
@@ -123,9 +124,20 @@ impl Record {
         response(output)
     }
 
-    /// What identifies the last command of a session. Only this process keeps it.
-    pub(crate) fn fingerprint(&mut self, id: CommandId<'_>) -> Option<&mut Option<NonZeroU32>> {
-        Some(&mut self.by_owner.get_mut(id.owner)?.get_mut(&id.session)?.fingerprint)
+    /// Remembers in this process which command a session has executed last.
+    pub(crate) fn note_command(&mut self, id: CommandId<'_>, command: &[u8]) {
+        let session = self.by_owner.get_mut(id.owner).and_then(|own| own.get_mut(&id.session));
+        session.into_iter().for_each(|it| it.fingerprint = fingerprint(command));
+    }
+
+    /// Whether a [repeated](Due::Repeated) entry is known to have another command than the first attempt.
+    pub(crate) fn reuses_id(&self, entry: &Bytes) -> bool {
+        let Ok(Some((Envelope::Command { id: Some(id), .. }, command))) = Envelope::of(entry)
+        else {
+            return false;
+        };
+        let known = self.by_owner.get(id.owner).and_then(|own| own.get(&id.session)?.fingerprint);
+        known.is_some_and(|known| fingerprint(&command) != Some(known))
     }
 
     /// The ids of the sessions.
@@ -223,6 +235,11 @@ impl Session {
     fn output_bytes(&self) -> usize {
         self.output.as_ref().map_or(0, Vec::len)
     }
+}
+
+/// It ignores the order of the bytes: a retry may encode a hash map in another order.
+fn fingerprint(command: &[u8]) -> Option<NonZeroU32> {
+    NonZeroU32::new(u32::try_from(of_unordered_bytes(command) >> 32).ok()?)
 }
 
 /// The response to a command that was executed.

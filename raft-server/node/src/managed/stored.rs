@@ -45,6 +45,12 @@ impl Stored<&Record> {
 }
 
 impl Stored {
+    /// The encoding of a record that has not begun.
+    pub(crate) fn empty(version: u32) -> Bytes {
+        let Self { cluster, skipped, record, clock, .. } = Self::default();
+        Stored { version, cluster, skipped, record: &record, clock }.encode()
+    }
+
     pub(crate) fn decode(bytes: &[u8], version_max: u32) -> Result<Self, StorageFailure> {
         let decoded = if check_format(bytes, version_max)? == FORMAT {
             decode(bytes).map(|(_, fields): (u32, _)| (fields, None))

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::panic::{RefUnwindSafe, UnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -10,6 +10,8 @@ use raft_core::LogIndex;
 use raft_core::ports::StorageFailure;
 use tokio::sync::Notify;
 
+use super::clock::Clock;
+use super::context::Topic;
 use super::envelope::{CommandId, Envelope, MARK, Timing};
 use super::timekeeping::Timekeeping;
 use super::waiters::{Affected, Waiters};
@@ -17,7 +19,6 @@ use crate::encoding::EncodingError;
 use crate::error::StreamError;
 use crate::host::Host;
 use crate::state_version::readable;
-use crate::typed::Topic;
 
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
@@ -123,6 +124,31 @@ impl ManagedView {
     /// The same for the version that runs.
     pub(crate) fn timekeeping_now(&self) -> Option<&Timekeeping> {
         self.timekeeping().filter(|it| it.since <= self.state().version)
+    }
+
+    /// The members would execute the entries of a version differently if only some had a context.
+    pub(crate) fn check_context(
+        &self,
+        version: u32,
+        of_cluster: bool,
+    ) -> Result<(), StorageFailure> {
+        let [cluster, program] = match (of_cluster, self.timekeeping_in(version).is_some()) {
+            (true, false) => ["a", "none"],
+            (false, true) => ["no", "one"],
+            (true, true) | (false, false) => return Ok(()),
+        };
+        Err(StorageFailure::of(format!(
+            "version {version} of the state machine has {cluster} context in this cluster, and {program} in this \
+             program: keep that version as it is, and add a context with the next one"
+        )))
+    }
+
+    pub(crate) fn publish_clock(&self, clock: Option<Clock>) {
+        self.timekeeping().zip(clock).inspect(|(it, clock)| it.publish_clock(clock));
+    }
+
+    pub(crate) fn compares_commands(&self) -> bool {
+        self.compares_commands.load(Ordering::Relaxed)
     }
 
     /// An earlier version may notify other topics, so its queries have none.

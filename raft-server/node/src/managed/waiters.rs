@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{Notify, Semaphore};
 
+use super::context::Topic;
 use crate::error::ReadError;
-use crate::typed::Topic;
 
 /// How many woken waiters query the state machine at a time. Commands and other queries take turns with them.
 const QUERIES_MAX: usize = 16;

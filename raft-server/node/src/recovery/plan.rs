@@ -4,13 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::report::Report;
+use super::report::{Report, TERMS_SKIPPED};
 use crate::history::HistoryId;
-
-/// How much later the term of a recovered cluster is than every known one. Members that are believed to
-/// be lost may run and elect leaders in the next terms: no entry of theirs may have the index and the
-/// term of one of the recovered cluster.
-pub(super) const TERMS_SKIPPED: u64 = 1_000_000;
 
 /// What a recovery does with one data directory, and what may be lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

@@ -2,9 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::plan::TERMS_SKIPPED;
 use super::tail::LogTail;
 use crate::history::HistoryId;
+
+/// How much later the term of a recovered cluster is than every known one. Members that are believed to
+/// be lost may run and elect leaders in the next terms: no entry of theirs may have the index and the
+/// term of one of the recovered cluster.
+pub(super) const TERMS_SKIPPED: u64 = 1_000_000;
 
 /// What the data of one node holds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -10,7 +10,8 @@ use raft_core::{
     Persist, PersistId, Recovered, Term,
 };
 
-use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED, check_reports};
+use super::plan::{Force, Objection, Part, Plan, check_reports};
+use super::report::TERMS_SKIPPED;
 use super::report::{PendingRecovery, Report};
 use super::tail::LogTail;
 use crate::history::{HistoryId, Origin};

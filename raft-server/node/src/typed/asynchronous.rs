@@ -12,10 +12,10 @@ use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 
 use super::capture::{Capture, IncomingState};
-use super::context::{Context, Topic};
 use super::disk_machine::{DiskMachine, NO_EXECUTE};
 use super::requests::RequestTypes;
 use crate::error::BoxError;
+use crate::managed::context::{Context, Topic};
 
 /// A [`DiskMachine`] whose methods are `async fn`, with the same rules. [`Blocking`] runs them one at a time on
 /// the thread of the state machine, so their futures need not be `Send`, and may block.

@@ -6,9 +6,9 @@ use raft_core::ports::StateDigest;
 use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{Capture, IncomingState};
-use super::context::{Context, Topic};
 use super::requests::RequestTypes;
 use crate::error::BoxError;
+use crate::managed::context::{Context, Topic};
 
 pub(super) const NO_EXECUTE: &str = "implement `execute` for the versions before `CONTEXT_SINCE`";
 

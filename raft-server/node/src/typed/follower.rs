@@ -5,9 +5,9 @@ use std::fmt;
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::digest::{of_answer, of_unordered_bytes};
 use super::handle::{TypedError, TypedHandle};
 use super::requests::RequestTypes;
+use crate::digest::{of_answer, of_unordered_bytes};
 use crate::encoding::{EncodingError, decode, encode};
 use crate::{Consistency, Position, ReadError};
 

@@ -11,10 +11,10 @@ use raft_core::{LogId, LogIndex, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::digest::{of_unordered_bytes, of_value};
 use super::machine::TypedMachine;
-use super::versioned::check_unmanaged;
+use crate::digest::{of_unordered_bytes, of_value};
 use crate::encoding::{decode, encode};
+use crate::managed::context::check_unmanaged;
 use crate::panic_message::panic_message;
 use crate::state_version::readable;
 
@@ -35,7 +35,7 @@ struct EncodedLater<M> {
 
 impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        check_unmanaged::<Self>().map(|()| LogIndex::ZERO)
+        check_unmanaged(M::HAS_CONTEXT).map(|()| LogIndex::ZERO)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {

@@ -8,8 +8,8 @@ use raft_core::{LogId, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::context::{Context, Topic};
 use super::requests::{RequestTypes, answer_encoded, execute_encoded};
+use crate::managed::context::{Context, Topic};
 
 /// A state machine with typed commands and queries. The rules of
 /// [`StateMachine`](raft_core::ports::StateMachine) apply: above all it is deterministic.

@@ -3,7 +3,6 @@
 //! An engine and the record's file are not written atomically. So the file never gets ahead of what the engine has made
 //! durable, and a start replays the log from the file's index. Entries that the engine has already only rebuild the record.
 
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Once};
@@ -15,12 +14,12 @@ use raft_core::ports::{
 };
 use raft_core::{ClusterId, LogId, LogIndex, Membership};
 
-use super::digest::{mixed, of_unordered_bytes};
 use super::digest_thread::DigestThread;
 use super::versioned::Versioned;
 use crate::builder::NodeBuilder;
+use crate::digest::{mixed, of_unordered_bytes};
 use crate::managed::clock::{Clock, Stamp};
-use crate::managed::envelope::{CommandId, Envelope, ID_REUSED, Outcome, Timing};
+use crate::managed::envelope::{CommandId, ID_REUSED, Outcome, Timing};
 use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
 use crate::managed::stored::{Prefixed, Stored, check_format, split_head};
@@ -138,7 +137,7 @@ impl<M: Versioned> Managed<M> {
         let output = if at.index <= self.engine_index {
             self.file.as_mut().and_then(|file| file.outputs.remove(&at.index))
         } else {
-            let output = if self.has_context(self.machine.version()) {
+            let output = if self.has_context() {
                 let context = self.clock.unwrap_or_default().context(at);
                 let mut context = context.with_caller(id.map(|id| id.owner).or(caller));
                 let output = self.machine.apply_in(&mut context, command)?;
@@ -212,15 +211,19 @@ impl<M: Versioned> Managed<M> {
             Due::Execute(id, command) => {
                 let output = self.execute(at, (id, timing.and_then(|it| it.caller)), &command)?;
                 let response = self.record.on_executed(id, output.as_deref());
-                if let Some((known, own)) = id.and_then(|id| self.fingerprints(id, &command)) {
-                    *known = Some(own);
+                if let Some(id) = id.filter(|_| self.view.compares_commands()) {
+                    self.record.note_command(id, &command);
                 }
                 return Ok(response);
             }
             Due::Repeated(response) => {
                 self.view.on_skipped(at.index);
-                let refusal = || Outcome::SessionEnded.before(ID_REUSED);
-                return Ok(if self.reuses_id(entry) { refusal() } else { response });
+                let is_reused = self.view.compares_commands() && self.record.reuses_id(entry);
+                return Ok(if is_reused {
+                    Outcome::SessionEnded.before(ID_REUSED)
+                } else {
+                    response
+                });
             }
             Due::Refused(outcome, _) => {
                 self.view.on_skipped(at.index);
@@ -230,55 +233,19 @@ impl<M: Versioned> Managed<M> {
         Ok(Bytes::new())
     }
 
-    /// The fingerprint of a session's last command, and that of this one, if this node compares commands. A fingerprint
-    /// ignores the order of the bytes: a retry may encode a hash map in another order.
-    fn fingerprints(
-        &mut self,
-        id: CommandId<'_>,
-        command: &[u8],
-    ) -> Option<(&mut Option<NonZeroU32>, NonZeroU32)> {
-        self.view.compares_commands.load(Ordering::Relaxed).then_some(())?;
-        let own = u32::try_from(of_unordered_bytes(command) >> 32).ok()?;
-        Some((self.record.fingerprint(id)?, NonZeroU32::new(own)?))
-    }
-
-    fn reuses_id(&mut self, entry: &Bytes) -> bool {
-        let Ok(Some((Envelope::Command { id: Some(id), .. }, command))) = Envelope::of(entry)
-        else {
-            return false;
-        };
-        self.fingerprints(id, &command)
-            .is_some_and(|(known, own)| known.is_some_and(|it| it != own))
-    }
-
-    fn has_context(&self, version: u32) -> bool {
-        M::CONTEXT_SINCE.is_some_and(|since| since <= version)
-    }
-
-    /// The members would execute the entries of a version differently if only some had a context.
-    fn check_context(&self, version: u32, of_cluster: bool) -> Result<(), StorageFailure> {
-        let [cluster, program] = match (of_cluster, self.has_context(version)) {
-            (true, false) => ["a", "none"],
-            (false, true) => ["no", "one"],
-            (true, true) | (false, false) => return Ok(()),
-        };
-        Err(StorageFailure::of(format!(
-            "version {version} of the state machine has {cluster} context in this cluster, and {program} in this \
-             program: keep that version as it is, and add a context with the next one"
-        )))
+    fn has_context(&self) -> bool {
+        M::CONTEXT_SINCE.is_some_and(|since| since <= self.machine.version())
     }
 
     fn begin_clock(&mut self, version: u32, is_timed: bool) -> Result<(), ApplyError> {
-        self.check_context(version, is_timed)
-            .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
+        self.view.check_context(version, is_timed).map_err(unsupported)?;
         self.clock = self.clock.or_else(|| is_timed.then(Clock::default));
         Ok(())
     }
 
     fn set_version(&mut self, at: LogId, version: u32) -> Result<(), ApplyError> {
         if at.index > self.engine_index {
-            self.check_version(version)
-                .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
+            self.check_version(version).map_err(unsupported)?;
         }
         self.record.version = Some(version);
         self.publish();
@@ -290,21 +257,14 @@ impl<M: Versioned> Managed<M> {
     }
 
     fn publish(&self) {
-        self.publish_clock();
+        self.view.publish_clock(self.clock);
         self.view.publish(self.record.version, self.machine.version());
-    }
-
-    fn publish_clock(&self) {
-        self.view
-            .timekeeping()
-            .zip(self.clock.as_ref())
-            .inspect(|(it, clock)| it.publish_clock(clock));
     }
 
     /// Comes before a flush: a machine that shares its write with others gets no call until that is complete.
     fn publish_next_timer(&mut self) -> Result<(), StorageFailure> {
         let Some(keeping) = self.view.timekeeping_in(self.machine.version()) else { return Ok(()) };
-        self.publish_clock();
+        self.view.publish_clock(self.clock);
         if !matches!(self.affected, Affected::Nothing) {
             keeping.publish_next_timer(self.machine.earliest_deadline()?);
         }
@@ -324,7 +284,9 @@ impl<M: Versioned> Managed<M> {
 
     fn load(&mut self, at: LogIndex, stored: Stored) -> Result<(), StorageFailure> {
         let Stored { cluster, mut skipped, record, clock, .. } = stored;
-        record.version.map_or(Ok(()), |version| self.check_context(version, clock.is_some()))?;
+        record
+            .version
+            .map_or(Ok(()), |version| self.view.check_context(version, clock.is_some()))?;
         skipped.retain(|index| *index <= at);
         (self.restored_from, self.record, self.view.state().skipped) = (cluster, record, skipped);
         (self.flushed, self.outputs) = (at, (at.max(self.engine_index), 0));
@@ -347,10 +309,8 @@ impl<M: Versioned> Managed<M> {
     /// Without a file, a start takes the record for empty. So an empty one is written before the record has any content.
     fn create_file(&mut self) -> Result<(), StorageFailure> {
         let Some(file) = self.file.as_mut().filter(|it| it.index.is_none()) else { return Ok(()) };
-        let Stored { cluster, skipped, record, clock, .. } = Stored::<Record>::default();
-        let empty =
-            Stored { version: self.machine.version(), cluster, skipped, record: &record, clock };
-        file.replace(self.machine.durable_applied()?.min(self.flushed), &empty.encode())
+        let empty = Stored::empty(self.machine.version());
+        file.replace(self.machine.durable_applied()?.min(self.flushed), &empty)
     }
 
     /// The digest of the machine, unless another thread computes it. That replaces the digest of the outputs when it ends.
@@ -385,8 +345,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
         }
         let stored = stored.map(|it| Stored::decode(&it, M::VERSION_MAX)).transpose()?;
         // With a new record the time would begin again, and timers would be late. So such a machine always has its file.
-        let needs_file =
-            M::IS_ON_DISK && stored.is_none() && self.has_context(self.machine.version());
+        let needs_file = M::IS_ON_DISK && stored.is_none() && self.has_context();
         if needs_file && self.engine_index > LogIndex::ZERO {
             let other =
                 "or, if this version had no context before, add the context with the next version";
@@ -410,8 +369,7 @@ impl<M: Versioned> StateMachine for Managed<M> {
 
     fn apply(&mut self, at: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
         if let Some(version) = self.record.version.filter(|_| at.index > self.engine_index) {
-            self.check_version(version)
-                .map_err(|it| ApplyError::Unsupported { reason: it.reason })?;
+            self.check_version(version).map_err(unsupported)?;
         }
         self.view.reached.fetch_max(at.index.get(), Ordering::SeqCst);
         self.unrecorded_bytes += ENTRY_BYTES + entry.len() as u64;
@@ -533,4 +491,9 @@ impl<M: Versioned> StateMachine for Managed<M> {
         let record = self.file_index().map(|_| self.encoded());
         self.file.iter_mut().zip(record).try_for_each(|(file, it)| file.replace(applied.index, &it))
     }
+}
+
+/// Another program can apply the entry.
+fn unsupported(failure: StorageFailure) -> ApplyError {
+    ApplyError::Unsupported { reason: failure.reason }
 }

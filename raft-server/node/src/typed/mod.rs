@@ -17,8 +17,6 @@
 
 mod asynchronous;
 mod capture;
-mod context;
-mod digest;
 mod digest_thread;
 mod disk_machine;
 mod follower;
@@ -37,7 +35,6 @@ mod versioned;
 
 pub use asynchronous::{AsyncDiskMachine, Blocking};
 pub use capture::{Capture, IncomingState};
-pub use context::{Context, Topic};
 pub use disk_machine::DiskMachine;
 pub use follower::{Follower, answer_digest};
 pub use handle::{TypedError, TypedHandle};
@@ -53,4 +50,5 @@ pub use timers::Timers;
 pub use versioned::{Upgrade, Versioned};
 
 pub use crate::encoding::{EncodingError, decode, decode_untrusted, encode};
+pub use crate::managed::context::{Context, Topic};
 pub use crate::managed::envelope::CommandId;

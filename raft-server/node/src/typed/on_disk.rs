@@ -10,11 +10,11 @@ use raft_core::ports::{
 use raft_core::{LogId, LogIndex, Membership};
 
 use super::capture::{IncomingState, check_version};
-use super::context::{Context, Topic};
 use super::disk_machine::DiskMachine;
 use super::requests::{answer_encoded, execute_encoded};
-use super::versioned::{Versioned, check_unmanaged};
+use super::versioned::Versioned;
 use crate::encoding::{EncodingError, decode};
+use crate::managed::context::{Context, Topic, check_unmanaged};
 
 /// What is applied between two syncs by default. No node requests a snapshot for less.
 const UNSYNCED_ENTRIES_MAX: u64 = 1_000;
@@ -87,7 +87,7 @@ impl<M: DiskMachine> OnDisk<M> {
 
 impl<M: DiskMachine> StateMachine for OnDisk<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        check_unmanaged::<Self>().and_then(|()| self.open_managed())
+        check_unmanaged(M::CONTEXT_SINCE.is_some()).and_then(|()| self.open_managed())
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {

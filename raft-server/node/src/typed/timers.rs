@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::context::Context;
+use crate::managed::context::Context;
 
 /// So that commands get their turn while many timers are due.
 const FIRED_MAX: usize = 10_000;

@@ -10,11 +10,11 @@ use raft_core::{LogId, LogIndex, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::context::{Context, Topic};
 use super::in_memory::{InMemory, split_version, state_in, version_check};
 use super::machine::TypedMachine;
 use super::requests::{RequestTypes, execute_encoded};
 use crate::encoding::{EncodingError, decode};
+use crate::managed::context::{Context, Topic, check_unmanaged};
 
 const MIGRATED: &str = "a migration that panics stops the node";
 
@@ -123,12 +123,6 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> Versioned for InMemory<M> {
     fn quick_copy(&self) -> Option<Box<dyn StateMachine>> {
         Some(Box::new(Self(self.0.quick_copy()?)))
     }
-}
-
-/// Refuses a machine that would get no context.
-pub(super) fn check_unmanaged<M: Versioned>() -> Result<(), StorageFailure> {
-    let text = "a state machine with a context runs only within `Managed`, or in a `Service`";
-    M::CONTEXT_SINCE.map_or(Ok(()), |_| Err(StorageFailure::of(text)))
 }
 
 /// Two versions of a state machine in memory, for a rolling upgrade of a [`Managed`](super::Managed) one.
@@ -255,7 +249,7 @@ where
     New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
 {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        check_unmanaged::<Self>().map(|()| LogIndex::ZERO)
+        check_unmanaged(New::HAS_CONTEXT).map(|()| LogIndex::ZERO)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {

@@ -12,11 +12,11 @@ use raft_server_protocol::roles::Role;
 use raft_transport_quic::tls::{PeerRules, TlsFiles};
 
 use super::etcd::EtcdPort;
+use super::file::ProgramTable;
 use super::log::{LogOutputs, LogSettings};
 use super::log_store::LogStoreKind;
 use super::member::Member;
 use super::memory::MemoryBudget;
-use super::program_table::ProgramTable;
 use super::requests::RequestSettings;
 
 /// The configuration of one node. It follows all rules.

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use raft_server_protocol::program_name::PROGRAM;
 use raft_server_protocol::settings::nearest;
 use serde::Deserialize;
 use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::member::MEMBER_KEYS;
-use super::program_table::ProgramTable;
 use super::role::ROLE_KEYS;
 use super::saved_text;
 use super::settings::{KEYS, Settings};
@@ -57,6 +57,30 @@ fn hint(key: &str, nearest: &Option<&'static str>, valid: &[&str]) -> String {
         ),
         Some(nearest) => format!("; did you mean `{nearest}`?"),
         None => format!("; the keys are {}", valid.join(", ")),
+    }
+}
+
+/// A configuration file that has a table of the program. Only the program knows its types, so it is kept as text.
+#[derive(Clone, Debug)]
+pub(crate) struct ProgramTable {
+    pub(super) name: &'static str,
+    pub(super) path: PathBuf,
+    pub(super) text: String,
+}
+
+impl ProgramTable {
+    /// Removes the table from a parsed file. A setting of the node keeps its key, also in a program of that name.
+    fn take(path: &Path, text: &str, file: &mut DeTable<'_>) -> Option<Self> {
+        Self::take_named(PROGRAM.chosen().filter(|name| !KEYS.contains(name))?, path, text, file)
+    }
+
+    pub(super) fn take_named(
+        name: &'static str,
+        path: &Path,
+        text: &str,
+        file: &mut DeTable<'_>,
+    ) -> Option<Self> {
+        file.remove(name).map(|_| Self { name, path: path.to_owned(), text: text.to_owned() })
     }
 }
 

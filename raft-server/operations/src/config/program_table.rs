@@ -1,6 +1,6 @@
 //! The table of the configuration file that is named after the program, and has the program's own settings.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use raft_server_protocol::program_name::PROGRAM;
 use serde::de::value::Error as NoValue;
@@ -9,35 +9,12 @@ use serde::{Deserialize, forward_to_deserialize_any};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
-use super::file::{FileError, check_keys, malformed};
-use super::settings::KEYS;
-
-/// A configuration file that has such a table. Only the program knows its types, so it is kept as text.
-#[derive(Clone, Debug)]
-pub(crate) struct ProgramTable {
-    name: &'static str,
-    path: PathBuf,
-    text: String,
-}
+use super::file::{FileError, ProgramTable, check_keys, malformed};
 
 /// Learns the keys of a struct from its request for them.
 struct KeyProbe<'a>(&'a mut Option<&'static [&'static str]>);
 
 impl ProgramTable {
-    /// Removes the table from a parsed file. A setting of the node keeps its key, also in a program of that name.
-    pub(super) fn take(path: &Path, text: &str, file: &mut DeTable<'_>) -> Option<Self> {
-        Self::take_named(PROGRAM.chosen().filter(|name| !KEYS.contains(name))?, path, text, file)
-    }
-
-    fn take_named(
-        name: &'static str,
-        path: &Path,
-        text: &str,
-        file: &mut DeTable<'_>,
-    ) -> Option<Self> {
-        file.remove(name).map(|_| Self { name, path: path.to_owned(), text: text.to_owned() })
-    }
-
     /// Its settings. Those that it lacks come from `defaults`, which [`decode_defaults`] has accepted.
     pub(crate) fn decode<T: DeserializeOwned>(&self, defaults: &str) -> Result<T, FileError> {
         let Self { name, path, text } = self;

@@ -31,6 +31,7 @@ pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,
     Store, Transfer, unix_microseconds,
 };
+pub(crate) use observed::without_end;
 pub use observed::{MachineFigures, Observed, WriteMetrics};
 pub use request::overview_at;
 pub use survey::Survey;

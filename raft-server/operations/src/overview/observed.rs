@@ -60,3 +60,8 @@ pub struct MachineFigures {
     /// The settings in its state.
     pub settings: Vec<ReplicatedSetting>,
 }
+
+/// A page of metrics without its last line, which ends it.
+pub(crate) fn without_end(page: &str) -> &str {
+    page.strip_suffix("# EOF\n").unwrap_or(page)
+}

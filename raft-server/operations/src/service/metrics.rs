@@ -13,6 +13,8 @@ use raft_server_node::metrics::{Page, text_of};
 use raft_server_node::typed::{RequestTypes, TypedHandle, decode};
 use raft_server_node::{BoxError, Consistency};
 
+use crate::overview::without_end;
+
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::service";
 
@@ -82,11 +84,6 @@ pub(super) fn joined(scrapes: Vec<Option<String>>) -> String {
     let help = "Queries of the program whose metrics are missing in this scrape";
     let count = text_of(move |page| page.gauge("raft_program_metrics_missing", help, missing));
     text + without_end(&count.unwrap_or_default())
-}
-
-/// A page without its last line, which ends it.
-pub(crate) fn without_end(page: &str) -> &str {
-    page.strip_suffix("# EOF\n").unwrap_or(page)
 }
 
 fn lines(write: Arc<Write>, answer: Bytes) -> Result<String, BoxError> {

@@ -21,7 +21,6 @@ use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage};
 use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 
-pub(crate) use self::metrics::without_end;
 use self::observed::ObservedService;
 use crate::config::{Config, FileError, ProgramKind, ProgramTable, decode_defaults};
 use crate::http::router;

@@ -7,8 +7,7 @@ use super::cluster_args::ClusterArgs;
 use super::etcd_ports::OpenEtcd;
 use super::outcome::{Ended, VerbError, exit_codes};
 use super::{cluster, log_level, may_stop, members, record, settings, snapshot, status_watch, top};
-use crate::help::of_key_value;
-use crate::snapshot::FOR_ETCD;
+use crate::help::{FOR_ETCD, of_key_value};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {

@@ -6,9 +6,8 @@ use bytes::Bytes;
 use raft_server_node::typed::Context;
 
 use super::finding::{Broken, Cause, Finding};
-use super::ledger::{Call, Entry, Ledger, Moment, Observation, Seen};
+use super::ledger::{Call, Entry, Ledger, Moment, Observation, QUIET_TIME, Seen};
 use super::panics::is_panic;
-use super::run::QUIET_TIME;
 use super::standalone::{Specification, Standalone};
 use super::subject::Subject;
 use super::types::{Outcome, Request, Types};

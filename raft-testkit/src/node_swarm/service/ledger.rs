@@ -15,6 +15,9 @@ use super::types::{Encoded, Outcome, Request, Types};
 /// How many different queries are asked where a state is examined.
 const PROBES_MAX: usize = 8;
 
+/// How long a run of a machine with a context goes on after the last call. A member sends its waiters away within 2 seconds.
+pub(super) const QUIET_TIME: Duration = Duration::from_secs(4);
+
 /// No two are equal, although much happens in one millisecond of virtual time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(super) struct Moment {

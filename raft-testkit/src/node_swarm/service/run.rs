@@ -13,7 +13,7 @@ use super::clients::Clients;
 use super::deployment::Deployment;
 use super::disruption::Disruption;
 use super::finding::{Broken, Finding};
-use super::ledger::{Ledger, Moment, SharedLedger, probes};
+use super::ledger::{Ledger, Moment, QUIET_TIME, SharedLedger, probes};
 use super::panics::watched;
 use super::plan::{Action, Plan, Step};
 use super::subject::Subject;
@@ -35,8 +35,6 @@ use crate::simulation::Machine;
 const RECOVERY_MAX: Duration = Duration::from_secs(180);
 /// Between two looks at what the run waits for.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long a run of a machine with a context goes on after the last call. A member sends its waiters away within 2 seconds.
-pub(super) const QUIET_TIME: Duration = Duration::from_secs(4);
 const FOLLOWERS_MAX: usize = 2;
 const YEAR_SECONDS: i64 = 365 * 24 * 3_600;
 const NOTHING_PANICS: &str = "nothing panics";

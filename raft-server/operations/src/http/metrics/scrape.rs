@@ -13,8 +13,7 @@ use super::member;
 use super::process::Process;
 use crate::http::round_trips::Samples;
 use crate::http::watched::{Watched, unix_seconds};
-use crate::overview::WriteMetrics;
-use crate::service::without_end;
+use crate::overview::{WriteMetrics, without_end};
 
 /// The page with the present values.
 pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {

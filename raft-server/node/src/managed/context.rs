@@ -3,12 +3,13 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, SystemTime};
 
+use raft_core::ports::StorageFailure;
 use raft_core::{LogId, LogIndex};
 
 /// The index, the time, the date and the caller of an entry. They are in the log, so they are equal on every member.
 ///
-/// A machine gets it if it declares [`HAS_CONTEXT`](super::TypedMachine::HAS_CONTEXT) or
-/// [`CONTEXT_SINCE`](super::DiskMachine::CONTEXT_SINCE).
+/// A machine gets it if it declares [`HAS_CONTEXT`](crate::typed::TypedMachine::HAS_CONTEXT) or
+/// [`CONTEXT_SINCE`](crate::typed::DiskMachine::CONTEXT_SINCE).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Context {
     id: LogId,
@@ -18,7 +19,7 @@ pub struct Context {
     notified: Vec<Topic>,
 }
 
-/// Names a part of the state, so that a command wakes only the [followers](super::TypedHandle::follow) of that part.
+/// Names a part of the state, so that a command wakes only the [followers](crate::typed::TypedHandle::follow) of that part.
 ///
 /// It is a hash that stays within the process. Two names with the same hash cost a needless query.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -75,13 +76,13 @@ impl Context {
     }
 
     /// The name in the certificate of the client, or the owner of the session. `None` for a timer, and for a command of a
-    /// [`TypedHandle`](super::TypedHandle).
+    /// [`TypedHandle`](crate::typed::TypedHandle).
     #[must_use]
     pub fn caller(&self) -> Option<&str> {
         self.caller.as_deref()
     }
 
-    /// States that this entry may change the answers to the queries of a [topic](super::TypedMachine::topic).
+    /// States that this entry may change the answers to the queries of a [topic](crate::typed::TypedMachine::topic).
     pub fn notify(&mut self, topic: Topic) {
         self.notified.push(topic);
     }
@@ -101,4 +102,10 @@ impl Topic {
         name.hash(&mut hasher);
         Self(hasher.finish())
     }
+}
+
+/// Refuses a machine that needs a context, for a caller that passes none.
+pub(crate) fn check_unmanaged(has_context: bool) -> Result<(), StorageFailure> {
+    let text = "a state machine with a context runs only within `Managed`, or in a `Service`";
+    if has_context { Err(StorageFailure::of(text)) } else { Ok(()) }
 }

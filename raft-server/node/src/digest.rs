@@ -8,12 +8,12 @@ use raft_core::Prng;
 use serde::ser::{self, Serialize, Serializer};
 
 /// For a state: it may miss a difference in order, and never invents one.
-pub(super) fn of_value(value: &(impl Serialize + ?Sized)) -> Option<u64> {
+pub(crate) fn of_value(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     of_part::<false>(value)
 }
 
 /// For an answer, whose order may be all that changes: only hash tables have none.
-pub(super) fn of_answer(value: &(impl Serialize + ?Sized)) -> Option<u64> {
+pub(crate) fn of_answer(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     of_part::<true>(value)
 }
 
@@ -22,12 +22,12 @@ fn of_part<const IS_ANSWER: bool>(value: &(impl Serialize + ?Sized)) -> Option<u
 }
 
 /// For a value of which only the encoding is known.
-pub(super) fn of_unordered_bytes(bytes: &[u8]) -> u64 {
+pub(crate) fn of_unordered_bytes(bytes: &[u8]) -> u64 {
     bytes.iter().map(|&byte| Prng::new(byte.into()).next_u64()).fold(0, u64::wrapping_add)
 }
 
 /// Changes with either number, and with their order.
-pub(super) fn mixed(first: u64, second: u64) -> u64 {
+pub(crate) fn mixed(first: u64, second: u64) -> u64 {
     Prng::new(Prng::new(first).next_u64() ^ second).next_u64()
 }
 
