@@ -1,6 +1,6 @@
 //! Accepts connections and completes their handshakes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quinn::{Connecting, Connection, Endpoint, Incoming};
@@ -25,7 +25,7 @@ pub(super) const TOO_MANY: &str = "too many clients are connected";
 pub(super) async fn accept(
     endpoint: Endpoint,
     context: Arc<Context>,
-    application: Arc<dyn Application>,
+    application: Weak<dyn Application>,
     mut stop: watch::Receiver<bool>,
 ) {
     let handshakes_max = context.config.handshakes_max.max(1);
@@ -52,14 +52,14 @@ pub(super) async fn accept(
             // handshake costs more. `retry` fails for validated addresses only.
             let _ = incoming.retry();
         } else {
-            begin(&context, Arc::clone(&application), incoming, permit, stop.clone());
+            begin(&context, Weak::clone(&application), incoming, permit, stop.clone());
         }
     }
 }
 
 fn begin(
     context: &Arc<Context>,
-    application: Arc<dyn Application>,
+    application: Weak<dyn Application>,
     incoming: Incoming,
     permit: OwnedSemaphorePermit,
     mut stop: watch::Receiver<bool>,
@@ -134,10 +134,10 @@ async fn serve(
     connection: Connection,
     identity: PeerIdentity,
     slot: ConnectionSlot,
-    application: Arc<dyn Application>,
+    application: Weak<dyn Application>,
     stop: watch::Receiver<bool>,
 ) {
-    let context = slot.context();
+    let (context, Some(application)) = (slot.context(), application.upgrade()) else { return };
     let from = connection.remote_address();
     debug!(target: TARGET, %from, client = %identity, "a client connected");
     let buffers = context.buffers.of(&connection);

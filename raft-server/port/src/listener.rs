@@ -115,12 +115,13 @@ impl Port {
         }
         let context = Arc::new(Context::new(config.clone(), subject, buffers));
         if let Some(endpoint) = &endpoint {
-            handshakes.spawn_handshake(accept(
-                endpoint.clone(),
-                Arc::clone(&context),
-                application,
-                stop,
-            ));
+            let (weak, mut stopped) = (Arc::downgrade(&application), stop.clone());
+            handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), weak, stop));
+            // Nobody joins the thread of the handshakes. As the last owner, it could close a store while the process exits.
+            tokio::spawn(async move {
+                let _ = stopped.changed().await;
+                drop(application);
+            });
             info!(target: TARGET, %address, "listening for clients");
         }
         Ok((Self { endpoint, address, context, stopping, tasks }, started))

@@ -20,6 +20,7 @@ const NO_CHECKS: &[&str] = &[
     "bench",
     "bench-core-peers",
     "bench-groups",
+    "bench-service",
     "bench-node-peers",
     "bench-peers",
     "cores",
