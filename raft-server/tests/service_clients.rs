@@ -131,6 +131,8 @@ async fn json_command_is_executed_once_and_each_error_says_whether_it_had_an_eff
         web.ok("queries", json!({ "query": 1, "at_least": position })).await["answer"],
         "xxx"
     );
+    let future = json!({ "query": 1, "at_least": format!("{}000", position.as_str().unwrap()) });
+    fails(web.post("queries", future).await, "503 unavailable none", "too old");
     let foreign = json!({ "query": 1, "at_least": "0000000000000007-1" });
     fails(web.post("queries", foreign).await, "409 other_history none", "restored");
 }

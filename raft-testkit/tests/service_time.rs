@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// Counts the timers that have fired, with one of the mistakes below.
 #[derive(Default, Serialize, Deserialize)]
-struct Bell<const MISTAKE: u8>(Timers<u64>, u64);
+struct Bell<const MISTAKE: u8>(Timers<u64>, u64, std::collections::BTreeSet<String>);
 
 const NONE: u8 = 0;
 const KEEPS_TIMERS: u8 = 1;
@@ -29,6 +29,7 @@ impl<const MISTAKE: u8> TypedMachine for Bell<MISTAKE> {
 
     fn execute_in(&mut self, context: &mut Context, millis: u64) -> u64 {
         self.0.set(millis, context.after(Duration::from_millis(millis)));
+        self.2.extend(context.caller().map(Into::into));
         self.1
     }
 
@@ -152,6 +153,14 @@ async fn tick(machine: TypedHandle<Ticks>, is_wrong: bool) -> Result<(), BoxErro
 fn machine_with_timers_passes_also_against_a_model_in_the_world_and_in_processes() {
     bell::<NONE>().check_clock().run();
     bell::<NONE>().model(Bell::<NONE>::default).in_world().run();
+}
+
+#[test]
+fn machine_with_a_context_has_several_callers() {
+    finds(
+        &bell::<NONE>().invariant("one caller", |state| state.machine().0.2.len() <= 1),
+        "one caller",
+    );
 }
 
 #[test]

@@ -100,6 +100,7 @@ async fn snapshot<const COPIES: bool>(name: &str) -> Result<(), BoxError> {
 
 async fn timers() -> Result<(), BoxError> {
     let (site, time) = (Site::<false>::start().await?, Duration::from_secs(10));
+    site.machine.propose(&Command::Put(0..1, 1)).await?;
     let began = Instant::now();
     site.machine.propose(&Command::Expire(0..TIMERS, time)).await?;
     let (mut pending, set) = (site.machine.follow(&Query::Timers), site.running.node.position());

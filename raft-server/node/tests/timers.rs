@@ -162,6 +162,23 @@ async fn frequent_elections_do_not_start_a_timer_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn loss_of_the_quorum_counts_also_with_an_entry_in_flight() {
+    let three = Three::of(|_| alarms()).await;
+    let (began, leader) = (Instant::now(), three.leader_id());
+    three.alarms(leader).propose(&(0, 15_000)).await.unwrap();
+    [1, 2, 3].into_iter().for_each(|id| three.site.part(&[id]));
+    three.alarms(leader).time_max(SECOND / 10).propose(&(1, 0)).await.unwrap_err();
+    sleep(LONG).await;
+    // With its longer log, only that node can be elected.
+    three.site.hub.heal(NodeId(leader), NodeId(leader % 3 + 1));
+    while !three.has_fired(leader, 0).await {
+        sleep(SECOND / 100).await;
+    }
+    assert!((15_000..15_100).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
+    assert!(three.has_fired(leader, 1).await, "the entry in flight was committed");
+}
+
+#[tokio::test(start_paused = true)]
 async fn restarts_and_snapshots_keep_a_timer_and_an_outage_of_all_members_does_not_count() {
     let mut three = Three::of(|_| alarms()).await;
     three.alarms(2).propose(&(0, 100_000)).await.unwrap();

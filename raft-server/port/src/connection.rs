@@ -35,7 +35,7 @@ use crate::budgets::{Charge, ConnectionBudget};
 use crate::subject::Selected;
 
 /// The most time that a write of responses may take.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most time that a stream that is being closed waits until the client has read everything.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Responses are written once they have this many bytes, even if more are ready.

@@ -74,3 +74,21 @@ fn help_of_a_service_does_not_speak_of_the_key_value_server() {
     }
     assert!(all.contains("Verify a saved snapshot, and show") && all.contains("--listen-json"));
 }
+
+#[test]
+fn json_port_is_set_up_for_full_members_and_named_for_a_further_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |arguments| run(directory.path(), arguments);
+    let has_port = |node: u8| {
+        let file = std::fs::read_to_string(
+            directory.path().join(format!("cluster/node-{node}/node.toml")),
+        );
+        file.unwrap().contains(&format!("listen_json = \"127.0.0.{node}:7443\""))
+    };
+    let init =
+        "init --nodes 127.0.0.1,127.0.0.2,127.0.0.3 --witness --json-port 7443 --data-dir data";
+    assert_eq!(run(init).0, Some(0));
+    let (_, steps) = run("init --add 4=127.0.0.4 --like cluster/node-1");
+    assert!(steps.contains("and TCP 7443"), "{steps}");
+    assert_eq!([1, 2, 3, 4].map(has_port), [true, true, false, true]);
+}

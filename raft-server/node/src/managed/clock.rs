@@ -40,6 +40,9 @@ pub(crate) struct Clock {
     pub(crate) date: Option<u64>,
     /// The time of the latest survey of the voters. An earlier one would undo a correction.
     surveyed: u64,
+    /// Of the last stamp, if this process has applied it.
+    #[serde(skip)]
+    pub(crate) term: Option<Term>,
 }
 
 impl Clock {
@@ -58,6 +61,7 @@ impl Clock {
         let held = |date: u64| self.date.filter(|it| it.saturating_sub(date) <= HOLD_MAX);
         let date = agreed.or(expected).map(|date| held(date).map_or(date, |it| it.max(date)));
         (self.time, self.date) = (time, date);
+        self.term = Some(stamp.term);
     }
 
     pub(crate) fn context(&self, id: LogId) -> Context {

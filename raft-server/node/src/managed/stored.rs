@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::io::Read;
 use std::ops::DerefMut;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::ports::{SnapshotSource, StorageFailure};
+use raft_core::ports::{SnapshotSource, StateCheck, StorageFailure};
 use raft_core::{ClusterId, LogIndex};
 
 use super::clock::Clock;
@@ -88,14 +89,22 @@ impl<S> Prefixed<S> {
     }
 }
 
+/// Checks the record of a captured state, or else leaves the state to the check of the machine.
+pub(crate) fn state_check(of_machine: Option<StateCheck>, version_max: u32) -> StateCheck {
+    Arc::new(move |at, beginning| match split_head(beginning) {
+        Some((_, record)) => check_format(record, version_max).map(drop),
+        None => of_machine.iter().try_for_each(|check| check(at, beginning)),
+    })
+}
+
 /// The length of the record that a captured state begins with, and the bytes after that length.
-pub(crate) fn split_head(captured: &[u8]) -> Option<(u64, &[u8])> {
+fn split_head(captured: &[u8]) -> Option<(u64, &[u8])> {
     let (length, rest) = captured.strip_prefix(MARK)?.split_first_chunk()?;
     Some((u64::from_be_bytes(*length), rest))
 }
 
 /// The format of a record that this program reads.
-pub(crate) fn check_format(record: &[u8], version_max: u32) -> Result<u32, StorageFailure> {
+fn check_format(record: &[u8], version_max: u32) -> Result<u32, StorageFailure> {
     match postcard::take_from_bytes(record) {
         Ok(((format @ (FORMAT | FORMAT_WITH_CLOCK), version), _)) => {
             readable(version, version_max).map(|_| format)

@@ -17,6 +17,11 @@ use crate::mailbox::{ClockReadings, Inquiries};
 /// While a timer is pending, the log gets the time this often. A restart of all members loses no more.
 const TICK_INTERVAL: u64 = 1_000_000_000;
 
+/// A stamp counts as delayed if it is applied this much later than an earlier one lets expect. The two are at most the second
+/// value apart, which bounds the drift between this node's clock and the leader's. It covers a tick and the loss of a quorum.
+const DELAY_MIN: u64 = 100_000_000;
+const DELAYED_SPAN_MAX: u64 = 5_000_000_000;
+
 /// What the node of a machine with a context knows about time. All numbers are nanoseconds.
 #[derive(Debug)]
 pub(crate) struct Timekeeping {
@@ -53,12 +58,12 @@ pub(crate) struct LeaderTime {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Of the last stamp that was applied.
+    /// Of the last stamp that was applied without a delay.
     applied: Option<Anchor>,
     /// What this node counts from as the leader of a term. Its own stamps must not move that: each is applied late.
     leading: Option<(Term, Anchor)>,
     next_timer: Option<u64>,
-    has_date: bool,
+    clock: Clock,
 }
 
 /// At this reading of the node's clock, the time was at least this.
@@ -66,6 +71,15 @@ struct State {
 struct Anchor {
     time: u64,
     reading: u64,
+}
+
+impl Anchor {
+    /// Whether this stamp of the same leader has waited, as for a quorum. Counting from it would lose that wait.
+    const fn is_delayed_after(&self, earlier: &Self) -> bool {
+        let stamped_after = self.time.saturating_sub(earlier.time);
+        stamped_after <= DELAYED_SPAN_MAX
+            && self.reading.saturating_sub(earlier.reading) > stamped_after + DELAY_MIN
+    }
 }
 
 impl Timekeeping {
@@ -85,10 +99,12 @@ impl Timekeeping {
         if state.applied.is_none() {
             self.changed.notify_one();
         }
-        if state.applied.is_none_or(|it| it.time != clock.time) {
-            state.applied = Some(Anchor { time: clock.time, reading: self.now() });
-        }
-        state.has_date = clock.date.is_some();
+        let (own, is_same_term) =
+            (Anchor { time: clock.time, reading: self.now() }, clock.term == state.clock.term);
+        let is_kept = |earlier: &Anchor| {
+            clock.time == state.clock.time || is_same_term && own.is_delayed_after(earlier)
+        };
+        (state.applied, state.clock) = (Some(state.applied.filter(is_kept).unwrap_or(own)), *clock);
     }
 
     pub(crate) fn publish_next_timer(&self, deadline: Option<Duration>) {
@@ -100,7 +116,7 @@ impl Timekeeping {
     }
 
     pub(crate) fn has_date(&self) -> bool {
-        self.state().has_date
+        self.state().clock.date.is_some()
     }
 
     /// The time now, for a node that leads this term and has applied all earlier ones. `None` before the clock exists.
@@ -117,10 +133,10 @@ impl Timekeeping {
     /// How long the leader of this term waits until it proposes a tick. `None` if none is needed.
     pub(crate) fn until_tick(&self, term: Term) -> Option<Duration> {
         let (time, host) = (self.time_as_leader(term)?, self.host.get()?);
-        let State { applied, next_timer, has_date, .. } = *self.state();
+        let State { next_timer, clock, .. } = *self.state();
         // The first date is taken at once, while all voters are likely to be there.
-        let due = if has_date { next_timer? } else { 0 };
-        let left = due.min(applied?.time.saturating_add(TICK_INTERVAL)).saturating_sub(time);
+        let due = if clock.date.is_some() { next_timer? } else { 0 };
+        let left = due.min(clock.time.saturating_add(TICK_INTERVAL)).saturating_sub(time);
         Some(host.time_until(host.now() + Duration::from_nanos(left)))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::panic::{RefUnwindSafe, UnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use raft_core::LogIndex;
@@ -19,6 +19,9 @@ use crate::encoding::EncodingError;
 use crate::error::StreamError;
 use crate::host::Host;
 use crate::state_version::readable;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::managed";
 
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
@@ -104,6 +107,20 @@ impl ManagedView {
     pub(crate) fn with_context(self, since: Option<u32>, topic: TopicOf) -> Self {
         let context = since.map(|since| Box::new((Timekeeping::new(since), topic)));
         Self { context, has_waiters: true, ..self }
+    }
+
+    /// A node shares the view only if it manages the machine.
+    pub(crate) fn warn_unless_shared(self: &Arc<Self>) {
+        static WARNING: Once = Once::new();
+        if Arc::strong_count(self) == 1 {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    target: TARGET,
+                    "a `Managed` state machine runs without sessions, upgrades and time: pass it to `NodeBuilder::managed`, \
+                     or as a `GroupMachine::managed` to `create_with` and `recover_with`"
+                );
+            });
+        }
     }
 
     /// A node is about to start with the state machine.

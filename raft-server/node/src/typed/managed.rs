@@ -4,8 +4,8 @@
 //! durable, and a start replays the log from the file's index. Entries that the engine has already only rebuild the record.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -22,12 +22,9 @@ use crate::managed::clock::{Clock, Stamp};
 use crate::managed::envelope::{CommandId, ID_REUSED, Outcome, Timing};
 use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
-use crate::managed::stored::{Prefixed, Stored, check_format, split_head};
+use crate::managed::stored::{Prefixed, Stored, state_check};
 use crate::managed::view::{ManagedView, OF_OUTPUTS};
 use crate::managed::waiters::Affected;
-
-/// The name by which log filters select this file.
-const TARGET: &str = "raft_server::node::managed";
 
 const RECORD_LOST: &str = "its file `sessions` is lost: replace this member";
 
@@ -454,22 +451,9 @@ impl<M: Versioned> StateMachine for Managed<M> {
     }
 
     fn state_check(&self) -> Option<StateCheck> {
-        // A node asks for this when it starts, and shares the view only if it manages the machine.
-        if Arc::strong_count(&self.view) == 1 {
-            static WARNING: Once = Once::new();
-            WARNING.call_once(|| {
-                tracing::warn!(
-                    target: TARGET,
-                    "a `Managed` state machine runs without sessions, upgrades and time: pass it to `NodeBuilder::managed`, or \
-                     as a `GroupMachine::managed` to `create_with` and `recover_with`"
-                );
-            });
-        }
-        let of_machine = self.machine.state_check();
-        Some(Arc::new(move |at, beginning| match split_head(beginning) {
-            Some((_, record)) => check_format(record, M::VERSION_MAX).map(drop),
-            None => of_machine.iter().try_for_each(|check| check(at, beginning)),
-        }))
+        // A node asks for this when it starts.
+        self.view.warn_unless_shared();
+        Some(state_check(self.machine.state_check(), M::VERSION_MAX))
     }
 
     fn restore(

@@ -99,6 +99,12 @@ pub struct Config {
 }
 
 impl Config {
+    /// The address of the JSON port, if it is open. A witness has none.
+    #[must_use]
+    pub fn json_address(&self) -> Option<SocketAddr> {
+        self.listen_json.filter(|_| !self.is_witness())
+    }
+
     /// The store of a new log. With etcd's flags the default is the log in files.
     pub(crate) fn new_log_store(&self) -> LogStoreKind {
         self.log_store.unwrap_or(if self.creates_member {

@@ -241,7 +241,12 @@ impl<'a, M: RequestTypes> Client<'a, M> {
             }
             Freshness::AtLeast(position) => {
                 let reached = admin.node.wait_for_position(position, POSITION_TIME_MAX);
-                Box::pin(reached).await.map_err(Failure::Read)
+                match Box::pin(reached).await {
+                    Err(ReadError::TimedOut) => {
+                        Err(Refusal::TooStale { staleness_ms: None }.into())
+                    }
+                    reached => reached.map_err(Failure::Read),
+                }
             }
         }
     }

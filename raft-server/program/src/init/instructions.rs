@@ -67,6 +67,7 @@ pub(super) fn further_instructions(
             .iter()
             .filter(|_| !config.is_witness())
             .flat_map(EtcdPort::tcp_addresses)
+            .chain(config.json_address())
             .map(|it| format!(", and TCP {}", it.port())),
     );
     text += &format!(

@@ -118,7 +118,8 @@ impl InitArgs {
             if let Http::Port(port) = self.http { bound(port) } else { self.http.to_string() },
         ));
         listen.extend(self.etcd_port.map(|port| ("etcd", bound(port))));
-        listen.extend(self.json_port.map(|port| ("json", bound(port))));
+        let json = self.json_port.filter(|_| self.full_nodes().contains(host));
+        listen.extend(json.map(|port| ("json", bound(port))));
         let mut text = format!(
             "# Node {id}, at {host}. `{PROGRAM} config reference` describes all settings.\n\
              cluster_id = \"{cluster}\"\nnode_id = {id}\ndata_dir = {}\n\n",

@@ -19,6 +19,8 @@ use crate::node_swarm::members::Members;
 use crate::node_swarm::nodes::Nodes;
 
 const OWNER: &str = "client";
+/// A machine with a context sees these callers, by the node at which a call begins.
+const CALLERS: [&str; 3] = ["client-1", "client-2", "client-3"];
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Clients {
@@ -67,7 +69,7 @@ impl Clients {
 
     /// Opens a session ahead of its first command. It returns once the cluster serves.
     pub(super) async fn add_session(&self) {
-        let session = open_session(&mut self.rotation(NodeId(1))).await;
+        let session = open_session(&mut self.rotation(NodeId(1)), self.owner(NodeId(1))).await;
         self.idle.lock().await.push(session);
     }
 
@@ -79,11 +81,19 @@ impl Clients {
         Rotation { running, order, attempts: 0 }
     }
 
+    fn owner(&self, node: NodeId) -> &'static str {
+        let at = usize::try_from((node.get() - 1) % 3).unwrap_or(0);
+        self.deployment.subject.follow.map_or(OWNER, |_| CALLERS[at])
+    }
+
     async fn propose(&self, mut nodes: Rotation, command: &Bytes) -> Result<Bytes, BoxError> {
-        let idle = self.idle.lock().await.pop();
+        let owner = self.owner(nodes.order[0]);
+        let mut sessions = self.idle.lock().await;
+        let idle = sessions.iter().rposition(|it| it.owner == owner).map(|at| sessions.remove(at));
+        drop(sessions);
         let mut id = match idle {
             Some(id) => id,
-            None => open_session(&mut nodes).await,
+            None => open_session(&mut nodes, owner).await,
         };
         id.serial += 1;
         loop {
@@ -104,11 +114,11 @@ const fn is_final(error: &raft_server_node::ProposeError) -> bool {
     matches!(error, raft_server_node::ProposeError::Refused(raft_core::Refusal::TooLarge { .. }))
 }
 
-async fn open_session(nodes: &mut Rotation) -> CommandId<'static> {
+async fn open_session(nodes: &mut Rotation, owner: &'static str) -> CommandId<'static> {
     loop {
         let node = nodes.next().await.node;
-        if let Ok(Ok(session)) = timeout(ATTEMPT_TIME_MAX, node.open_session(OWNER)).await {
-            return CommandId { owner: OWNER, session, serial: 0 };
+        if let Ok(Ok(session)) = timeout(ATTEMPT_TIME_MAX, node.open_session(owner)).await {
+            return CommandId { owner, session, serial: 0 };
         }
     }
 }

@@ -117,7 +117,7 @@ impl Reference<'_> {
                 let (entry_text, query) = (entry.show(self.types), self.types.query.show(query));
                 let observed = format!("{entry_text} changes the answer to query {query}");
                 return Err(Finding::new(Broken::Topic, observed, entry.at).because(
-                    "followers of this query would wait on. Call `notify` with a topic that is made of the same type and value as in `topic`.",
+                    "followers of this query would not be woken. Call `notify` with a topic that is made of the same type and value as in `topic`.",
                 ));
             }
         }

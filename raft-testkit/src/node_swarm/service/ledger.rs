@@ -42,7 +42,7 @@ pub(super) struct Ledger {
     pub(super) notes: Vec<(Moment, String)>,
     /// How long the next node whose task proposes is paused.
     pub(super) task_pause: Option<Duration>,
-    /// The highest rate of a clock in percent, and the sum of all jumps.
+    /// The highest rate of a clock in percent, and how far the clocks may have got ahead of each other beside that.
     pub(super) clock_gain: (u32, Duration),
     /// Describes the first entry for which two replicas had different contexts.
     pub(super) other_context: Option<String>,
@@ -146,7 +146,7 @@ impl Entry {
     pub(super) fn show(&self, types: &Types) -> String {
         match (&self.command, &self.context) {
             (Some(command), _) => types.command.show(command),
-            (None, Some(context)) => format!("the timers up to {:?}", context.time()),
+            (None, Some(_)) => "`on_timers`".to_owned(),
             (None, None) => "the upgrade".to_owned(),
         }
     }

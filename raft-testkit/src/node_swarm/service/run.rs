@@ -252,7 +252,10 @@ impl Run {
                 self.faults.clone().cause(PlannedFault { at_millis: 0, node, fault })
             });
         let clock = (kind == Disruption::IsolateLeader).then(|| self.nodes.machine(node));
-        clock.inspect(|it| it.change_clock(Duration::ZERO, 10));
+        if let Some(clock) = clock {
+            clock.change_clock(Duration::ZERO, 10);
+            deployment.ledger.lock().clock_gain.1 += Duration::from_millis(millis);
+        }
         faults.collect::<JoinSet<()>>().join_all().await;
         clock.inspect(|it| it.change_clock(Duration::ZERO, 100));
     }

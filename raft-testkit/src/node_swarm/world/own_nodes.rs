@@ -65,12 +65,14 @@ impl AddedFaults {
         })
     }
 
-    /// The highest rate of a clock in percent, and the sum of all jumps.
+    /// The highest rate of a clock in percent, and how far the clocks may get ahead of each other beside that.
     pub(in crate::node_swarm) fn clock_gain(&self, seed: u64, machines: u64) -> (u32, Duration) {
         let faults = self.list(seed, machines).unwrap_or_default();
         faults.iter().fold((100, Duration::ZERO), |gain @ (highest, jumps), it| {
             let Fault::Clock { jump_millis, percent } = it.fault else { return gain };
-            (highest.max(percent), jumps + Duration::from_millis(jump_millis))
+            // A member may count on from a stamp that is 5 seconds older than the last. Rates differ by up to four times.
+            let drift = if percent == 100 { 0 } else { 15_000 };
+            (highest.max(percent), jumps + Duration::from_millis(jump_millis + drift))
         })
     }
 

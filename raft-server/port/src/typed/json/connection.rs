@@ -23,6 +23,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::routes;
 use crate::accept::{HANDSHAKE_TIMEOUT, TOO_MANY};
+use crate::connection::WRITE_TIMEOUT;
 use crate::context::{ConnectionSlot, Context};
 use crate::typed::Typed;
 use crate::typed::client::Client;
@@ -30,7 +31,7 @@ use crate::typed::client::Client;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::json";
 
-/// The time from a response to the head of the next request. It includes the time in which the client reads that response.
+/// The time from a response to the head of the next request.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The buffer of a connection, and so the longest head of a request.
@@ -121,10 +122,10 @@ async fn serve<M: RequestTypes>(
     mut stop: watch::Receiver<bool>,
 ) {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    let (is_busy, mut activity) = watch::channel(false);
+    let ((is_busy, activity), unwritten) = (watch::channel(false), Arc::new(()));
     let respond = |request| async {
         is_busy.send_replace(true);
-        let response = Box::pin(routes::respond(client, request)).await;
+        let response = Box::pin(routes::respond(client, request, Arc::clone(&unwritten))).await;
         is_busy.send_replace(false);
         Ok::<_, Infallible>(response)
     };
@@ -140,9 +141,6 @@ async fn serve<M: RequestTypes>(
         connection.as_mut().graceful_shutdown();
         connection.await
     };
-    let idle = async {
-        while timeout(IDLE_TIME_MAX, activity.changed()).await.is_ok() || *activity.borrow() {}
-    };
     tokio::select! {
         biased;
         reason = client.port.admin.config.tls.until_client_refused(&chain) => {
@@ -150,6 +148,47 @@ async fn serve<M: RequestTypes>(
         }
         // An error is the client's: it has left, or has sent something other than HTTP.
         _ = served => {}
-        () = idle => {}
+        () = until_stuck(activity, &unwritten) => {}
+    }
+}
+
+/// Returns when a connection is idle, or its client does not read. A response holds `unwritten`, and a part of the budgets.
+async fn until_stuck(mut is_busy: watch::Receiver<bool>, unwritten: &Arc<()>) {
+    loop {
+        let _ = is_busy.wait_for(|is_busy| !is_busy).await;
+        let stuck = async {
+            sleep(WRITE_TIMEOUT).await;
+            if Arc::strong_count(unwritten) == 1 {
+                sleep(IDLE_TIME_MAX - WRITE_TIMEOUT).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = is_busy.changed() => {}
+            () = stuck => return,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn unread_response_ends_a_connection_sooner_than_idleness_and_a_long_wait_does_not() {
+        let ((is_busy, activity), unwritten) = (watch::channel(true), Arc::new(()));
+        let stuck = || until_stuck(activity.clone(), &unwritten);
+        timeout(10 * IDLE_TIME_MAX, stuck()).await.unwrap_err();
+        is_busy.send_replace(false);
+        for (response, time) in
+            [(Some(Arc::clone(&unwritten)), WRITE_TIMEOUT), (None, IDLE_TIME_MAX)]
+        {
+            let began = Instant::now();
+            stuck().await;
+            assert_eq!(began.elapsed(), time);
+            drop(response);
+        }
     }
 }

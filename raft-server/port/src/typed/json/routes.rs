@@ -1,6 +1,7 @@
 //! The requests and the responses of the JSON port.
 
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -83,13 +84,17 @@ struct Waited {
 /// The body of a response, which counts for the budgets until it is written.
 struct Charged(Vec<u8>, #[expect(dead_code, reason = "it is held")] Option<Charge>);
 
+/// The same with what tells its connection that it is not written yet.
+struct Unwritten(Charged, #[expect(dead_code, reason = "it is held")] Arc<()>);
+
 pub(super) async fn respond<M: RequestTypes>(
     client: &Client<'_, M>,
     request: Request<Incoming>,
+    unwritten: Arc<()>,
 ) -> Response<Full<Bytes>> {
     let (head, mut body) = request.into_parts();
     let (status, text) = match serve(client, &head, &mut body).await {
-        Ok(text) => (StatusCode::OK, Bytes::from_owner(text)),
+        Ok(text) => (StatusCode::OK, Bytes::from_owner(Unwritten(text, unwritten))),
         Err(problem) => {
             // A client that asks first sends no body after a refusal.
             if !head.headers.contains_key(EXPECT) {
@@ -246,8 +251,8 @@ fn written<M: RequestTypes, T: DeserializeOwned, R: Serialize>(
     Ok(Charged(text, Some(charge)))
 }
 
-impl AsRef<[u8]> for Charged {
+impl AsRef<[u8]> for Unwritten {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        &self.0.0
     }
 }
