@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::num::NonZeroU64;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use raft_core::ports::{PeerAddress, StateMachine};
-use raft_core::{LogId, NodeId};
+use raft_core::{LogId, MembershipChange, NodeId, Priority};
 use raft_server_node::typed::{InMemory, Managed, TypedHandle, TypedMachine};
-use raft_server_node::{Node, NodeBuilder};
+use raft_server_node::{Node, NodeBuilder, NodeHandle};
 use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 use serde::{Deserialize, Serialize, Serializer};
@@ -113,17 +113,33 @@ fn copy_whose_encoding_panics_is_no_snapshot() {
 #[tokio::test]
 async fn commands_go_on_during_a_digest_which_then_shows_a_difference() {
     let (hub, (state, gate, opener)) = (Hub::new(), gated());
-    let managed = |id, state| {
-        let interval = NonZeroU64::new(20).unwrap();
-        member(&hub, id, 2).digest_interval(interval).managed(Managed::new(InMemory(state)))
-    };
+    let managed = |id, state| member(&hub, id, 2).managed(Managed::new(InMemory(state)));
     let _follower = managed(2, Sum { error: 100, ..Sum::default() }).start().await.unwrap();
     let node = leader(managed(1, state)).await;
     let sum = TypedHandle::<Sum>::new(node.clone()).time_max(WAIT_MAX);
-    while sum.propose_entry(&2).await.unwrap().0.get() < 20 {}
-    within(gate.reached.notified()).await;
+    sum.propose(&2).await.unwrap();
+    with_digests(&node, [2, 3], gate.reached.notified()).await;
     sum.propose(&2).await.unwrap();
     assert!(node.divergences().borrow().is_empty());
     drop(opener);
-    within(node.divergences().wait_for(|found| !found.is_empty())).await.unwrap();
+    with_digests(&node, [4, 5], node.divergences().wait_for(|found| !found.is_empty()))
+        .await
+        .unwrap();
+}
+
+/// Changes the membership until something has happened. A member skips a digest while its last one runs.
+async fn with_digests<T>(
+    node: &NodeHandle,
+    priorities: [u8; 2],
+    awaited: impl Future<Output = T>,
+) -> T {
+    let mut awaited = std::pin::pin!(within(awaited));
+    for priority in priorities.map(Priority).into_iter().cycle() {
+        let change = MembershipChange::SetPriority { node: NodeId(1), priority };
+        node.change_membership_within(change, None, WAIT_MAX).await.unwrap();
+        if let Ok(outcome) = tokio::time::timeout(Duration::from_millis(500), &mut awaited).await {
+            return outcome;
+        }
+    }
+    unreachable!("a cycle does not end")
 }
