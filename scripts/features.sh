@@ -26,7 +26,7 @@ forbid 'test-util' -p bench
 
 # Nothing can depend on a crate that is only a program.
 features_of() {
-    "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed -e 's/ (\*)$//' -e '/^$/d' -e '/^bench-groups /d' -e '/^sharded-example /d' | sort -u
+    "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed -e 's/ (\*)$//' -e '/^$/d' -e '/^bench-groups /d' -e '/^bench-service /d' -e '/^sharded-example /d' | sort -u
 }
 if ! diff <(features_of -p same-features -e normal,build) <(features_of --workspace --exclude downstream-example --exclude tcp-example --exclude tutorials -e normal,build,dev); then
     echo "scripts/same-features/Cargo.toml lacks crates or features of the workspace (above)" >&2
