@@ -28,6 +28,7 @@ fn table_of_the_program_is_written_documented_checked_and_passed_on() {
     assert!(reference.contains("[sqlite-example]\n# How often"), "{reference}");
     assert_eq!(run("init --nodes 127.0.0.1 --out cluster --data-dir data").0, Some(0));
     let written = std::fs::read_to_string(file(1)).unwrap();
+    let written = written.replace("# [sqlite-example]", "[sqlite-example]");
     let set =
         |line| std::fs::write(file(1), written.replace("# clock_seconds = 60", line)).unwrap();
 

@@ -65,6 +65,7 @@ pub(crate) fn decode_defaults<T: DeserializeOwned>(defaults: &str) -> Result<T, 
 }
 
 /// The table for a new configuration file. The defaults are comments, so that a later program can change them.
+/// So is the header, since a script that appends the table would otherwise define it twice.
 #[must_use]
 pub fn new_table(defaults: &str) -> String {
     let commented = defaults.trim().lines().map(|line| match line.trim() {
@@ -72,7 +73,10 @@ pub fn new_table(defaults: &str) -> String {
         line => format!("# {line}\n"),
     });
     let lines: String = commented.collect();
-    format!("\n# The program's own settings, with their defaults.\n[{PROGRAM}]\n{lines}")
+    format!(
+        "\n# The program's own settings, with their defaults. To set one, uncomment it and the header.\n\
+         # [{PROGRAM}]\n{lines}"
+    )
 }
 
 /// The section of the configuration reference about the table.
@@ -142,6 +146,8 @@ mod tests {
             assert_eq!(decoded(text), own(5));
         }
         let written = new_table(DEFAULTS).replace(&format!("[{PROGRAM}]"), "[shop]");
+        assert_eq!(decoded(&format!("{written}[shop]\ntick_ms = 5")), own(5));
+        let written = written.replace("# [shop]", "[shop]");
         assert_eq!(decoded(&written), own(100));
         assert_eq!(decoded(&written.replace("# tick_ms = 100", "tick_ms = 5")), own(5));
     }
