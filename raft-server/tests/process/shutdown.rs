@@ -1,6 +1,7 @@
 //! The shutdown of a node, and its next start.
 
 use bytes::Bytes;
+use raft_server::kv::protocol::StatusReport;
 
 use super::cluster::Cluster;
 use super::keys::put_of;
@@ -32,6 +33,26 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
     // A leader may wait for an election timeout if its successor stops too.
     until_equal(|| cluster.run(&["settings", "reset", "election_timeout"]).code, &Some(0));
     cluster.stop();
+}
+
+/// The node gives a pending request two election timeouts, which are longer than `shutdown_grace` here.
+#[test]
+fn request_that_waits_for_a_lost_quorum_does_not_fail_a_shutdown() {
+    let mut cluster = Cluster::started_with(3, "shutdown_grace = \"8s\"\n");
+    prevent_elections(&cluster);
+    block_on(async {
+        let client = cluster.client();
+        let leader = cluster.leader(&client).await;
+        (1..=3).filter(|&node| node != leader).for_each(|node| cluster.kill(node));
+        let is_pending = |report: &StatusReport| report.last_log.index > report.commit_index;
+        let writer = cluster.client();
+        tokio::select! {
+            outcome = writer.put(put_of("key", "pending")) => panic!("no quorum, and {outcome:?}"),
+            _ = cluster.until(&client, leader, is_pending) => {}
+        }
+        drop(writer);
+        assert_eq!(cluster.terminate(leader).code(), Some(0), "{}", cluster.log(leader));
+    });
 }
 
 /// The steps of a shutdown wait for at most a part of `shutdown_grace`. Here that is longer than the test waits.

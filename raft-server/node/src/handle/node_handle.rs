@@ -374,6 +374,15 @@ impl NodeHandle {
         self.stopped().await;
     }
 
+    /// As [`shutdown`](Self::shutdown), but pending requests may finish for at most `time_max`. A request that waits for
+    /// a quorum which is gone would otherwise hold up a program that has less than two election timeouts to exit.
+    pub async fn shutdown_within(&self, time_max: Duration) {
+        if tokio::time::timeout(time_max, self.shutdown()).await.is_err() {
+            self.shared().mailbox.fail(StopReason::Shutdown);
+            self.stopped().await;
+        }
+    }
+
     async fn read_with<T>(
         &self,
         read: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> QueuedRead,

@@ -138,7 +138,7 @@ impl Running {
             node.step_down().await;
             // Only a task that blocks its thread takes time here.
             let _ = timeout(grace / 20, program_tasks.end(&node)).await;
-            node.shutdown().await;
+            node.shutdown_within(drained_by.saturating_duration_since(Instant::now())).await;
         };
         let outcome = timeout(grace, orderly).await;
         drop(http);
