@@ -188,6 +188,7 @@ mod sim_node;
 mod simulation;
 mod situations;
 mod snapshot;
+mod step_log;
 pub mod suite;
 pub mod swarm;
 pub mod trace;

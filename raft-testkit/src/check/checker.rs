@@ -7,6 +7,7 @@ use raft_core::{
     Timestamp,
 };
 use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::json;
 
 use super::committed::CommittedEntries;
 use super::confirmations::ReadConfirmations;
@@ -19,6 +20,7 @@ use super::proposed::ProposedCommands;
 use super::rule::{Rule, Rules};
 use super::violation::{Observation, Violation};
 use crate::model::Model;
+use crate::step_log;
 
 /// Checks the rules over a cluster. The cluster notifies it of every event.
 #[derive(Clone, Debug, Default)]
@@ -66,6 +68,7 @@ pub(crate) struct Checker {
 impl Checker {
     /// A checker of `size` nodes, of which the members of this configuration are bootstrapped.
     pub(crate) fn new(size: usize, membership: &Membership) -> Self {
+        step_log::note("cluster", || json!({ "size": size, "founders": membership }));
         let observed = |at| {
             let memberships = if membership.contains(node_id(at)) {
                 MembershipLog::bootstrapped(membership.clone())
@@ -130,6 +133,7 @@ impl Checker {
 
     /// A change became durable.
     pub(crate) fn on_durable(&mut self, at: usize, change: &Persist, record: u64) {
+        step_log::note("durable", || json!([node_id(at), step_log::write(change)]));
         if let Some(model) = &mut self.model {
             model.on_durable(at, change);
         }
@@ -199,6 +203,7 @@ impl Checker {
     /// The disk of a node that is down was wiped: it starts as a new incarnation that knows nothing, or
     /// only the configuration of the bootstrap.
     pub(crate) fn on_wiped(&mut self, at: usize, incarnation: Incarnation, is_bootstrapped: bool) {
+        step_log::note("wiped", || json!([node_id(at), incarnation, is_bootstrapped]));
         let memberships = if is_bootstrapped {
             MembershipLog::bootstrapped(self.membership.clone())
         } else {
@@ -228,6 +233,7 @@ impl Checker {
         applied: LogIndex,
         record: u64,
     ) {
+        step_log::note("restarted", || step_log::step(&[], status));
         let Some(node) = self.nodes.get_mut(at) else { return };
         node.applied = applied;
         node.notified = Some(NotifiedMembership::at_start(status));
@@ -271,6 +277,7 @@ impl Checker {
     /// A test replaced the term and the vote in the store of a node. Earlier observations of them
     /// no longer count.
     pub(crate) fn on_staged(&mut self, at: usize, id: NodeId, hard_state: HardState) {
+        step_log::note("staged", || json!([id, hard_state]));
         if let Some(node) = self.nodes.get_mut(at) {
             node.hard_state = hard_state;
             node.term = hard_state.term;

@@ -1,11 +1,13 @@
 //! Checks of what clients receive: reads are confirmed and current, acknowledged writes committed.
 
 use raft_core::{Entry, LogIndex, NodeId, ReadConsistency, RequestId, Round, Term, Timestamp};
+use serde_json::json;
 
 use super::checker::Checker;
 use super::confirmations::PendingRead;
 use super::observed::{EntryDigest, node_id};
 use super::rule::Rule;
+use crate::step_log;
 
 /// The circumstances in which a read arrives at a node.
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +66,8 @@ impl Checker {
         request: RequestId,
         consistency: ReadConsistency,
     ) {
+        let is_linearizable = consistency == ReadConsistency::Linearizable;
+        step_log::note("read begun", || json!([node_id(at), request, is_linearizable]));
         if let Some(model) = &mut self.model {
             model.on_read(at, request, consistency);
         }
@@ -71,6 +75,7 @@ impl Checker {
 
     /// A read ended without a result.
     pub(crate) fn on_read_ended(&mut self, at: usize, request: RequestId) {
+        step_log::note("read ended", || json!([node_id(at), request]));
         self.confirmations.reads.retain(|read| read.request != request);
         if let Some(model) = &mut self.model {
             model.on_request_ended(at, request);
@@ -85,6 +90,7 @@ impl Checker {
         read_index: LogIndex,
         record: u64,
     ) {
+        step_log::note("read served", || json!([node_id(at), request, read_index]));
         self.with_model(at, record, |model| model.on_read_ready(at, request, read_index));
     }
 

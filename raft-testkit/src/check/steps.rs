@@ -1,11 +1,13 @@
 //! Checks that the model permits each step of a node.
 
 use raft_core::{Effect, Message, Status};
+use serde_json::json;
 
 use super::checker::Checker;
 use super::observed::node_id;
 use super::rule::{Rule, Rules};
 use crate::model::{Model, NotPossible};
+use crate::step_log;
 
 impl Checker {
     /// Selects the rules that are checked, before the first event.
@@ -18,6 +20,7 @@ impl Checker {
 
     /// A message arrives, as its sender sent it.
     pub(crate) fn on_received(&mut self, message: &Message) {
+        step_log::note("received", || step_log::message(message));
         if let Some(model) = &mut self.model {
             model.on_received(message.clone());
         }
@@ -30,6 +33,8 @@ impl Checker {
         effects: &[Effect],
         status: &Status,
     ) -> Result<(), NotPossible> {
+        let is_witness = || self.witnesses.contains(&status.node);
+        step_log::note("step", || json!([step_log::step(effects, status), is_witness()]));
         self.model.as_mut().map_or(Ok(()), |model| model.on_step(at, effects, status))
     }
 

@@ -5,14 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateDigest, StorageFailure};
-use raft_core::{GroupId, LogId, LogIndex, NodeId};
+use raft_core::{GroupId, Incarnation, LogId, LogIndex, NodeId};
 use raft_server_groups::shards::{
     KeyRange, ManagedEngine, Shard, ShardEngine, ShardMachine, StoredShard, Transition,
 };
 use raft_server_node::typed::EncodingError;
+use serde_json::{Value, json};
 
 use super::ledger::{Ledger, ONE_OWNER};
 use crate::simulation::{Machine, SIMULATED_FAULT};
+use crate::step_log;
 
 /// The process of a host that has opened an engine.
 pub(super) struct EngineUser {
@@ -50,15 +52,53 @@ impl EngineUser {
         }
         Err(StorageFailure::of(SIMULATED_FAULT))
     }
+
+    fn note(&self, event: &str, details: impl FnOnce() -> Value) {
+        step_log::note(event, || json!([self.node, self.ledger.later.get().is_some(), details()]));
+    }
+
+    /// Stores the records of a transition, and notes them once they are durable.
+    fn store(
+        &self,
+        machine: &mut dyn ShardMachine,
+        own: StoredShard,
+        transition: Transition<'_>,
+    ) -> Result<(), StorageFailure> {
+        let (is_snapshot, other) = match &transition {
+            Transition::None => (false, None),
+            Transition::Split { child: other, .. } | Transition::Merge { source: other } => {
+                (false, Some(other.1.clone()))
+            }
+            Transition::Restore { source, .. } => (true, source.as_ref().map(|it| it.1.clone())),
+        };
+        machine.store(own.clone(), transition)?;
+        self.note("stored", || json!([record(&own), other.as_ref().map(record), is_snapshot]));
+        Ok(())
+    }
+}
+
+/// The first fields of a record (docs/internals/shards.md).
+fn record(stored: &StoredShard) -> Value {
+    let (_magic, (incarnation, stage, created_at, shard)): (
+        [u8; 4],
+        (Incarnation, u8, LogIndex, Shard),
+    ) = postcard::from_bytes(&stored.record).expect("the library has written the record");
+    json!({
+        "applied": stored.applied, "incarnation": incarnation, "stage": stage, "created_at": created_at, "shard": shard,
+    })
 }
 
 impl<E: ShardEngine> ShardEngine for CheckedEngine<E> {
     fn list(&self) -> Result<Vec<GroupId>, StorageFailure> {
-        self.0.list()
+        let groups = self.0.list()?;
+        self.1.note("listed", || json!(groups));
+        Ok(groups)
     }
 
     fn stored(&self, group: GroupId) -> Result<Option<StoredShard>, StorageFailure> {
-        self.0.stored(group)
+        let stored = self.0.stored(group)?;
+        self.1.note("loaded", || json!([group, stored.as_ref().map(record)]));
+        Ok(stored)
     }
 
     fn open(&self, group: GroupId) -> Result<Box<dyn ShardMachine>, StorageFailure> {
@@ -70,7 +110,8 @@ impl<E: ShardEngine> ShardEngine for CheckedEngine<E> {
             .ledger
             .shared
             .log(format_args!("host {} removes shard {group} with {keys:?}", self.1.node));
-        self.1.write(20, || self.0.remove(group, keys))
+        let noted = |&(): &()| self.1.note("removed", || json!(group));
+        self.1.write(20, || self.0.remove(group, keys).inspect(noted))
     }
 
     fn scratch(&self) -> Result<Box<dyn ShardEngine>, StorageFailure> {
@@ -109,6 +150,7 @@ impl ShardMachine for CheckedMachine {
     }
 
     fn commit(&mut self, applied: LogIndex) -> Result<(), StorageFailure> {
+        self.1.note("applied", || json!([self.2, applied]));
         self.0.commit(applied)
     }
 
@@ -119,7 +161,9 @@ impl ShardMachine for CheckedMachine {
     ) -> Result<(), StorageFailure> {
         let Self(inner, process, group, keys) = self;
         let (kind, other) = match &transition {
-            Transition::None => return process.write(200, || inner.store(own, transition)),
+            Transition::None => {
+                return process.write(200, || process.store(&mut **inner, own, transition));
+            }
             Transition::Split { child, .. } => ("applied splits", Some(child.0)),
             Transition::Merge { source } => ("applied merges", Some(source.0)),
             Transition::Restore { source: Some(it), .. } => ("snapshots over merges", Some(it.0)),
@@ -141,7 +185,7 @@ impl ShardMachine for CheckedMachine {
             "host {}, shard {group} at {}: {kind}, {other:?}",
             process.node, own.applied
         ));
-        process.write(15, || inner.store(own, transition))
+        process.write(15, || process.store(&mut **inner, own, transition))
     }
 
     fn capture(&mut self, keys: &KeyRange) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use raft_core::{GroupId, Identity, Incarnation, LogId, LogIndex, Membership, Node, NodeId};
 use raft_server_node::HistoryId;
 use raft_server_node::hosted::history_of;
+use serde_json::json;
+
+use crate::step_log;
 
 /// A member on one disk.
 pub(super) type MemberId = (GroupId, NodeId, Incarnation);
@@ -61,6 +64,7 @@ impl Facts {
     }
 
     pub(super) fn on_damaged(&mut self, group: GroupId, node: NodeId) {
+        step_log::note("destroyed", || json!([node, group]));
         self.damaged.extend(self.members.keys().filter(|it| (it.0, it.1) == (group, node)));
     }
 
