@@ -1,11 +1,12 @@
 //! The shutdown of a node, and its next start.
 
 use bytes::Bytes;
-use raft_server::kv::protocol::StatusReport;
+use raft_core::NodeId;
+use rustix::process::Signal;
 
 use super::cluster::Cluster;
 use super::keys::put_of;
-use super::operations::prevent_elections;
+use super::operations::{prevent_elections, transfer};
 use super::poll::until_equal;
 use crate::runtime::block_on;
 
@@ -35,24 +36,18 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
     cluster.stop();
 }
 
-/// The node gives a pending request two election timeouts, which are longer than `shutdown_grace` here.
+/// A transfer to a voter that does not respond is pending for an election timeout, which is longer than `shutdown_grace` here.
 #[test]
 fn request_that_waits_for_a_lost_quorum_does_not_fail_a_shutdown() {
-    let mut cluster = Cluster::started_with(3, "shutdown_grace = \"8s\"\n");
+    // The time for pending requests follows from the node's own setting.
+    let patient = "shutdown_grace = \"8s\"\nelection_timeout = \"30s\"\n";
+    let mut cluster =
+        Cluster::started_with_each(3, |node| if node == 2 { patient } else { "" }.into());
     prevent_elections(&cluster);
-    block_on(async {
-        let client = cluster.client();
-        let leader = cluster.leader(&client).await;
-        (1..=3).filter(|&node| node != leader).for_each(|node| cluster.kill(node));
-        let is_pending = |report: &StatusReport| report.last_log.index > report.commit_index;
-        let writer = cluster.client();
-        tokio::select! {
-            outcome = writer.put(put_of("key", "pending")) => panic!("no quorum, and {outcome:?}"),
-            _ = cluster.until(&client, leader, is_pending) => {}
-        }
-        drop(writer);
-        assert_eq!(cluster.terminate(leader).code(), Some(0), "{}", cluster.log(leader));
-    });
+    until_equal(|| cluster.run(&["settings", "set", "election_timeout=30s"]).code, &Some(0));
+    block_on(transfer(&cluster.client(), Some(NodeId(2))));
+    [1, 3].into_iter().for_each(|node| cluster.signal(node, Signal::STOP));
+    assert_eq!(cluster.terminate(2).code(), Some(0), "{}", cluster.log(2));
 }
 
 /// The steps of a shutdown wait for at most a part of `shutdown_grace`. Here that is longer than the test waits.
