@@ -20,11 +20,9 @@ pub(crate) enum Transition {
 }
 
 impl Transition {
-    /// Starts an election, with a pre-vote if the settings have one or this node has no vote.
+    /// Starts an election, with a pre-vote if the settings have one or this node has no vote of its own.
     pub(crate) fn campaign(state: &NodeState, cause: RoleCause) -> Self {
-        if state.config().pre_vote
-            || state.candidacy.may_campaign_without_vote(state.voting(), state.now())
-        {
+        if state.config().pre_vote || !state.voting().has_own_vote() {
             Self::PreCandidate { cause }
         } else {
             Self::Candidate { cause }

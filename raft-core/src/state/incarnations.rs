@@ -11,7 +11,7 @@
 //!   voter that has lost its data is replaced before. A leader of release 0.1.0 may have appended
 //!   another one. It counts as its entry states, at every node alike.
 //! - A voter records its vote by node id, so it may vote for both incarnations in one term. At most one
-//!   of them is elected: the later one campaigns once its admission is committed, and a voter with the
+//!   of them is elected: the later one needs pre-votes until it has a vote of its own, and a voter with its
 //!   admission in its log has no vote for the earlier one, whose log lacks it.
 //! - A *request* of an incarnation that this node does not admit is accepted if its sender may hold a
 //!   later configuration. Otherwise a voter with an old configuration would refuse the only leader

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::membership::{Membership, MembershipError};
 use crate::recorded::recorded;
-use crate::types::{LogIndex, NodeId};
+use crate::types::{Incarnation, LogIndex, NodeId};
 
 /// Every configuration that is in force or may be rolled back to, ascending by index. The first is
 /// that of the base of the log. Empty only in a log without any configuration.
@@ -71,14 +71,15 @@ impl Memberships {
         self.current().members().into_iter().filter(move |&member| member != node)
     }
 
-    /// Whether the node votes in the configuration that is in force if the log ends at `commit`, or
-    /// in a later one.
-    pub(crate) fn is_voter_from(&self, commit: LogIndex, node: NodeId) -> bool {
-        self.since(commit).any(|membership| membership.is_voter(node))
+    /// Whether this incarnation of the node votes in the configuration that is in force if the log ends at `commit`, or
+    /// in a later one. A vote up to the last configuration that pins another incarnation is that of a predecessor.
+    pub(crate) fn is_voter_from(&self, commit: LogIndex, node: NodeId, own: Incarnation) -> bool {
+        let admits = |it: &&Membership| it.incarnation(node).is_none_or(|pinned| pinned == own);
+        self.since(commit).rev().take_while(admits).any(|membership| membership.is_voter(node))
     }
 
     /// The configuration that is in force if the log ends at `commit`, and the later ones.
-    pub(crate) fn since(&self, commit: LogIndex) -> impl Iterator<Item = &Membership> {
+    pub(crate) fn since(&self, commit: LogIndex) -> impl DoubleEndedIterator<Item = &Membership> {
         let later = self.by_index.partition_point(|&(index, _)| index <= commit);
         let first = later.saturating_sub(1);
         self.by_index.iter().skip(first).map(|(_, membership)| &**membership)
@@ -150,7 +151,7 @@ mod tests {
     fn a_removed_voter_counts_as_one_until_the_removal_is_committed() {
         let mut memberships = bootstrapped(&[1, 2]);
         memberships.push(LogIndex(5), voters(&[2]));
-        let votes = |commit| memberships.is_voter_from(LogIndex(commit), NodeId(1));
+        let votes = |commit| memberships.is_voter_from(LogIndex(commit), NodeId(1), Incarnation(1));
         assert_eq!([0, 4, 5, 6].map(votes), [true, true, false, false]);
         assert!(memberships.named_before(NodeId(1)));
         assert!(!memberships.named_before(NodeId(3)));

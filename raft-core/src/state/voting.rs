@@ -61,7 +61,13 @@ impl Voting<'_> {
     /// leader, since the others lack the entry that removes it (thesis §4.2.2). It does not count
     /// itself then. A node that knows that its removal is committed may not.
     pub(crate) fn may_campaign(&self) -> bool {
-        self.memberships.is_voter_from(self.commit, self.id()) && self.is_admitted()
+        self.memberships.since(self.commit).any(|it| it.is_voter(self.id())) && self.is_admitted()
+    }
+
+    /// Whether the vote with which this node may campaign is its own. That of a predecessor lets it spread the entry of its
+    /// admission. But it needs pre-votes then, or it could win the term that its predecessor has led.
+    pub(crate) fn has_own_vote(&self) -> bool {
+        self.memberships.is_voter_from(self.commit, self.id(), self.config.identity.incarnation)
     }
 
     /// Whether the nodes for which `agrees` returns true can elect this node: a quorum (Raft §5.2) and,

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use raft_core::{Entry, LogId, LogIndex, Membership, NodeId, Payload, Term};
+use raft_core::{Entry, LogId, LogIndex, Membership, Payload, Term};
+
+use super::server::Peer;
 
 /// The log of a server (Raft figure 2), whose first entries a snapshot may have replaced (figure 12).
 ///
@@ -106,12 +108,13 @@ impl Log {
         }
     }
 
-    /// Whether a server votes in the configuration that is in force at this index, or in a later one.
-    pub(super) fn votes_since(&self, index: LogIndex, server: NodeId) -> bool {
-        let later = self.configurations.iter().copied().filter(|&own| own > index);
-        later.chain([index]).any(|at| {
-            self.configuration_at(at)
-                .is_some_and(|(_, configuration)| configuration.is_voter(server))
-        })
+    /// Whether a server votes in the configuration that is in force at this index, or in a later one. The vote of a
+    /// predecessor is not its own.
+    pub(super) fn votes_since(&self, index: LogIndex, (server, incarnation): Peer) -> bool {
+        let later = self.configurations.iter().rev().copied().filter(|&own| own > index);
+        let configurations = later.chain([index]).filter_map(|at| self.configuration_at(at));
+        configurations
+            .take_while(|(_, it)| it.incarnation(server).is_none_or(|pinned| pinned == incarnation))
+            .any(|(_, configuration)| configuration.is_voter(server))
     }
 }
