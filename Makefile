@@ -39,7 +39,7 @@ DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expa
 .DEFAULT_GOAL := help
 .PHONY: api api-lists python book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test test-thorough check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-groups bench-service bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm server-swarm coverage mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-groups bench-service bench-peers bench-tcp etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm server-swarm coverage mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification etcd-specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents witnesses narrow-link
 .PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures upgrade-groups
 
@@ -147,7 +147,7 @@ compatibility: prerequisites ## Compile the programs of each release, or with ON
 	@scripts/compatibility.sh "$(TARGET_DIR)" $(ONLY)
 
 release-checks: minimum-rust macos semver advisories packages book upgrade-groups crashloop server-swarm fuzz
-release-checks: test-thorough bounded-disk install-bench etcd-sizes bench-tcp large package-test ten-minutes specification
+release-checks: test-thorough bounded-disk install-bench etcd-sizes bench-tcp large package-test ten-minutes etcd-specification
 release-checks: ## Run each check that is neither in .ci/run nor in acceptance; takes hours, and needs root
 
 minimum-rust: prerequisites
@@ -325,5 +325,11 @@ scenario-docs: prerequisites ## Index, pages, diagrams and the matrix of feature
 	"$(TARGET_DIR)/debug/raft-testkit" docs \
 		--traces "$(SCENARIO_DOCS)/traces" --out "$(SCENARIO_DOCS)"
 
-specification: scenario-docs ## Check the traces of all scenarios with etcd's specification in TLA+; needs Java and TLC
-	@scripts/specification.sh "$(SCENARIO_DOCS)/traces"
+specification: python prerequisites ## Check our specifications in TLA+, and runs of the code against them; needs TLA_TOOLS, takes ONLY
+	@scripts/specification/check.py "$(TARGET_DIR)" tools
+	$(CARGO) build --workspace --bin raft-testkit
+	@scripts/specification/check.py "$(TARGET_DIR)" $(ONLY)
+	$(if $(RAFT_TLA),@$(MAKE) --no-print-directory etcd-specification)
+
+etcd-specification: scenario-docs ## Check the beginnings of all scenarios with etcd's specification; needs TLA_TOOLS and RAFT_TLA
+	@scripts/specification/etcd.sh "$(SCENARIO_DOCS)/traces"

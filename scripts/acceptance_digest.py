@@ -64,6 +64,8 @@ TRIALS = {
     "alerts": with_machines("scripts/operations/alerts.py raft-server/monitoring"),
     # It runs tests of the testkit and of the server.
     "mutants-listed": Inputs("", f"raft-* scripts/same-features {MANIFESTS}", "CLIENT_* KV_*"),
+    "specification": Inputs("raft-testkit", f"specification scripts/specification raft-testkit/mutants {MANIFESTS}",
+                            "TLA_TOOLS ONLY"),
 }
 EVERY_TRIAL = Inputs(
     "",

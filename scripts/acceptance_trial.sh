@@ -98,6 +98,10 @@ main() {
             need_machines
             need nft nftables
             ;;
+        specification)
+            [ -n "${TLA_TOOLS:-}" ] || skip "needs tla2tools.jar of github.com/tlaplus/tlaplus/releases in TLA_TOOLS"
+            need java default-jre-headless
+            ;;
         swarm | mutants-listed | witnesses) ;;
         *)
             echo "there is no trial \`$trial\`" >&2

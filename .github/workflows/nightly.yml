@@ -22,6 +22,7 @@ jobs:
         command:
           - make advisories
           - make acceptance
+          - make specification
           - make crashloop server-swarm
           - make fuzz MINUTES=30
           - make swarm SEEDS=20000
@@ -30,11 +31,17 @@ jobs:
           - make test ACCELERATE=no
     env:
       CARGO_TARGET_DIR: /target
+      TLA_TOOLS: /opt/tla2tools.jar
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
       - uses: ./.github/prepare
+      - name: Install TLC
+        if: matrix.command == 'make acceptance' || matrix.command == 'make specification'
+        run: |
+          apt-get install -y default-jre-headless
+          curl --fail --location --output "$TLA_TOOLS" https://github.com/tlaplus/tlaplus/releases/download/v1.8.0/tla2tools.jar
       - run: ${{ matrix.command }}
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -43,4 +50,5 @@ jobs:
           path: |
             /target/acceptance
             /target/fuzz/failures
+            /target/specification
             /target/test-logs

@@ -5,6 +5,7 @@
 //! Prints the seed, the events before it, the CPU time and the violated rule.
 //!
 //! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
+//! `mutant once KIND SEED` makes one run.
 
 // From the directory `examples` of the copy of raft-testkit.
 #[path = "../tests/whole_nodes/random.rs"]
@@ -18,6 +19,8 @@ use raft_testkit::swarm::Swarm;
 
 /// Seeds between two looks at the clock.
 const SEEDS: u64 = 100;
+const KINDS: [fn(Range<u64>) -> Searched; 8] =
+    [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards, run_world, run_services];
 
 fn main() {
     // A panic is a failure that the report contains.
@@ -35,6 +38,10 @@ fn main() {
             };
             (0..SEEDS).find(differs).into_iter().for_each(|seed| print!("{seed}"));
         }
+        "once" => {
+            let [kind, seed] = [2, 3].map(|at| std::env::args().nth(at).unwrap().parse::<u64>().unwrap());
+            KINDS[kind as usize](seed..seed + 1);
+        }
         _ => search(),
     }
 }
@@ -42,8 +49,7 @@ fn main() {
 fn search() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
-    let kinds = [run_core, run_nodes, run_controlled, run_groups, run_with_operator, run_shards, run_world, run_services];
-    let run = kinds[arguments.next().unwrap() as usize];
+    let run = KINDS[arguments.next().unwrap() as usize];
     let mut events = 0;
     let first = arguments.next().unwrap() * raft_testkit::WITNESS_SEEDS.start;
     for from in (first..).step_by(SEEDS as usize) {

@@ -34,6 +34,8 @@ enum Mistakes {
     Listed(search::Args),
     /// Checks that they compile
     Check,
+    /// Builds the program that runs random schedules with one of them, as `release/examples/mutant`
+    Build,
 }
 
 fn main() -> Result<ExitCode> {
@@ -46,5 +48,6 @@ fn main() -> Result<ExitCode> {
     match args.mistakes {
         Mistakes::Listed(listed) => search::run(&listed, root, &target),
         Mistakes::Check => search::check(root, &target),
+        Mistakes::Build => search::build(root, &target),
     }
 }

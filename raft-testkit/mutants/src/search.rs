@@ -38,10 +38,7 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     let is_named = |mutant: &Mutant| args.names.is_empty() || args.names.contains(&mutant.name);
     let named: Vec<_> = table.mutants.iter().enumerate().filter(|(_, it)| is_named(it)).collect();
     if named.iter().any(|(_, mutant)| !mutant.in_services) {
-        let status = cargo("build")
-            .args(["--release", "--package", "raft-testkit", "--example", "mutant"])
-            .status()?;
-        ensure!(status.success(), "the copy with the mistakes does not compile");
+        build_runner(root, target)?;
     }
     let has_services = named.iter().any(|(_, mutant)| mutant.in_services);
     let tests = has_services.then(|| ServerTests::build(cargo("test"))).transpose()?;
@@ -90,6 +87,19 @@ pub(crate) fn check(root: &Path, target: &Path) -> Result<ExitCode> {
     ensure!(status.success(), "the copy with the mistakes does not compile");
     println!("{} listed mistakes compile", table.mutants.len());
     Ok(ExitCode::SUCCESS)
+}
+
+/// For a program that runs the schedules itself.
+pub(crate) fn build(root: &Path, target: &Path) -> Result<ExitCode> {
+    make_copy(root, target)?;
+    build_runner(root, target).map(|()| ExitCode::SUCCESS)
+}
+
+fn build_runner(root: &Path, target: &Path) -> Result<()> {
+    let selection = ["--release", "--package", "raft-testkit", "--example", "mutant"];
+    let status = cargo("build", root, target).args(selection).status()?;
+    ensure!(status.success(), "the copy with the mistakes does not compile");
+    Ok(())
 }
 
 /// Reads the list, and copies the crates with its mistakes.

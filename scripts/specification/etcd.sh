@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lets TLC decide whether traces are behaviours of the specification of Raft that etcd publishes. `make specification`
+# Lets TLC decide whether traces are behaviours of the specification of Raft that etcd publishes. `make etcd-specification`
 # calls this script with the directory of the traces.
 #
 # TLA_TOOLS   the jar files tla2tools.jar and CommunityModules-deps.jar, separated by a colon
