@@ -14,7 +14,7 @@ impl Server {
         let would_win = self.is_quorum(true, self.pre_votes_granted.iter());
         action.requires(
             "the server votes, unless its removal is committed; or a quorum would vote for it",
-            self.log.votes_since(self.commit_index, (self.id, self.incarnation)) || would_win,
+            self.log.votes_since(self.commit_index, self.id, self.incarnation) || would_win,
         )?;
         action.requires(
             "a quorum would vote for the server (thesis §9.6)",

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_core::{Entry, LogId, LogIndex, Membership, Payload, Term};
-
-use super::server::Peer;
+use raft_core::{Entry, Incarnation, LogId, LogIndex, Membership, NodeId, Payload, Term};
 
 /// The log of a server (Raft figure 2), whose first entries a snapshot may have replaced (figure 12).
 ///
@@ -110,7 +108,12 @@ impl Log {
 
     /// Whether a server votes in the configuration that is in force at this index, or in a later one. The vote of a
     /// predecessor is not its own.
-    pub(super) fn votes_since(&self, index: LogIndex, (server, incarnation): Peer) -> bool {
+    pub(super) fn votes_since(
+        &self,
+        index: LogIndex,
+        server: NodeId,
+        incarnation: Incarnation,
+    ) -> bool {
         let later = self.configurations.iter().rev().copied().filter(|&own| own > index);
         let configurations = later.chain([index]).filter_map(|at| self.configuration_at(at));
         configurations
