@@ -159,7 +159,7 @@ impl LeadershipTransfer {
     }
 }
 
-/// The requested target, or of all possible ones the one with the highest match index. Of several it is the one
+/// The requested target, or of all possible ones a connected one with the highest match index. Of several it is the one
 /// that has failed least often, and then the one with the lowest id. A target without recent contact would make this node refuse
 /// proposals for an election timeout and fail; one that cannot lead would decline.
 fn select_target(
@@ -183,6 +183,8 @@ fn select_target(
     });
     // A voter that reaches only this node would be tried again and again.
     let failures = |it| state.has_rules_of_format_3.then(|| state.failed_leaderships.of(it));
-    let best = possible.min_by_key(|&it| (Reverse(replication.match_index(it)), failures(it)));
+    let best = possible.min_by_key(|&it| {
+        (replication.may_be_gone(state, it), Reverse(replication.match_index(it)), failures(it))
+    });
     best.ok_or(Refusal::NoTarget)
 }

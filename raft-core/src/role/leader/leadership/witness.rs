@@ -16,7 +16,9 @@ impl Leader {
                 && replication.has_recent_contact_with(state, voter)
                 && !replication.has_declined(state, voter)
         });
-        if let Some(to) = ready.max_by_key(|&voter| membership.priority(voter)) {
+        let rank =
+            |&voter: &_| (!replication.may_be_gone(state, voter), membership.priority(voter));
+        if let Some(to) = ready.max_by_key(rank) {
             self.transfer.begin(state, replication, None, Some(to));
         }
     }

@@ -1,7 +1,7 @@
 //! Which followers have responded lately.
 
 use super::Replication;
-use crate::progress::Progress;
+use crate::progress::{Progress, ReplicationMode};
 use crate::state::NodeState;
 use crate::types::{LogIndex, NodeId, Timestamp};
 
@@ -64,6 +64,13 @@ impl Replication {
         peer: NodeId,
     ) -> bool {
         self.progress.get(&peer).is_some_and(|progress| state.is_recent(progress.last_contact))
+    }
+
+    /// Whether a transfer should prefer another voter. A peer whose connection has ended is probed until it responds again,
+    /// although its last contact may still be recent.
+    pub(in crate::role::leader) fn may_be_gone(&self, state: &NodeState, peer: NodeId) -> bool {
+        let mode = self.progress.get(&peer).map(|progress| &progress.mode);
+        state.has_rules_of_format_3 && matches!(mode, Some(ReplicationMode::Probe { .. }))
     }
 
     /// The number of rounds of catching up that the peer has completed.
