@@ -64,7 +64,7 @@ Ordered(s, order) ==
                 ELSE {With([m EXCEPT !.voters = voters], n, node[n].id[2]) : voters \in {m.voters, m.voters \ {n}}}
          [] order[1] = "set voters" ->
                 LET all == WithPins(s, [m EXCEPT !.voters = n, !.pins = @ @@ [v \in n |-> Unpinned]], n \ m.voters)
-                    isAllowed == Assumption("RemovedNodeReturnsAsLearner", n \cap Founders \subseteq Members(m))
+                    isAllowed == Assumption("RemovedNodeReturnsByPromotion", n \cap Founders \subseteq m.voters)
                 IN IF n = m.voters \/ ~isAllowed THEN {}
                    ELSE {Without(all, m.voters \ n), [all EXCEPT !.outgoing = m.voters]}
 
@@ -82,9 +82,8 @@ HasItsDisk(m, n) == IF Pin(m, n) = Unpinned THEN \A p \in lost : p[1] # n ELSE A
 \* These nodes may vote before they are pinned.
 VotesUnpinned(n) == n \in Founders \/ \E order \in Orders : order[1] = "set voters" /\ n \in order[2]
 
-\* A voter without entries needs every vote, so it does not matter here.
 IsPinnedEverywhere(n) ==
-    \A m \in MayBeInForce \cup {InForce(node[v].disk) : v \in {it \in Nodes : node[it].disk.log # <<>>}} :
+    \A m \in MayBeInForce \cup {InForce(node[v].disk) : v \in Voters(LastCommitted)} :
         n \in Voters(m) => Pin(m, n) # Unpinned
 
 MayLoseDisk(n) ==

@@ -52,22 +52,32 @@ MayLead(peer, s) ==
     /\ ~Refuses(s, peer) /\ ~Refuses(peer, s)
     /\ Guard("BoundNodeKeepsItsHistory", IsBound(s) => AreOfOneHistory(s, peer))
 
+KeepsCommitted(n) == IsPrefix(Prefix(node[n].log, node[n].commit), node'[n].log)
+
+\* The core refuses a second leader in a term, and entries that contradict its
+\* committed log. A bound node must not need the latter: it would not notice
+\* entries with the same ids.
+CoreAccepts(n) ==
+    /\ node'[n].term = node[n].term => node[n].leader[1] \in {0, node'[n].leader[1]}
+    /\ ~IsBound(node[n]) => KeepsCommitted(n)
+
 HistoriesNext ==
     \E n \in Nodes :
         \/ Acts(n) \/ Identify(n) \/ ProposeCommand(n)
-        \/ \E m \in Nodes : MayLead(node[m], node[n]) /\ Receives(n, node[m].id)
+        \/ \E m \in Nodes : MayLead(node[m], node[n]) /\ Receives(n, node[m].id) /\ CoreAccepts(n)
 
 -----------------------------------------------------------------------------
 
-\* Histories never mix: a node's log is that of one leader, ...
+\* Histories never mix: a node's log is that of one leader, it acknowledges no
+\* command or membership that its leader lacks, ...
 LogsAreUnmixed ==
     \A n \in Nodes : LET s == node[n] IN
         /\ s.log = <<>> \/ \E l \in DOMAIN leaders : IsPrefix(s.log, leaders[l].log)
         /\ <<s.leader, s.term>> \in DOMAIN leaders =>
-                IsPrefix(Prefix(s.log, Min(s.matched, Len(s.log))), leaders[<<s.leader, s.term>>].log)
+            \A i \in 1..Min(s.matched, Len(s.log)) :
+                s.log[i].author = NoPeer \/ IsPrefix(Prefix(s.log, i), leaders[<<s.leader, s.term>>].log)
 
 \* ... and a node keeps what it has committed under an identity.
 BoundNodesKeepTheirEntries ==
-    [][\A n \in Nodes : IsBound(node[n]) /\ node'[n].id = node[n].id =>
-            IsPrefix(Prefix(node[n].log, node[n].commit), node'[n].log)]_vars
+    [][\A n \in Nodes : IsBound(node[n]) /\ node'[n].id = node[n].id => KeepsCommitted(n)]_vars
 =============================================================================
