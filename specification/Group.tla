@@ -208,7 +208,7 @@ Campaign(n, term) ==
     LET s == node[n] IN
     /\ s.role # "leader" /\ term > s.term /\ InForce(s).voters # {}
     /\ Guard("OnlyAdmittedNodeCampaigns", Admits(InForce(s), s.id))
-    /\ Guard("NonVoterNeedsPreVotes", HasVote(s) \/ HasQuorum(s, PreVoters(s, term)))
+    /\ Guard("NonVoterNeedsPreVotes", HasVote(s) \/ HasQuorum(s, PreVoters(s, term) \cup {s.id}))
     /\ Become(n, [InTerm(s, term) EXCEPT !.role = "candidate", !.vote = s.id])
     /\ UNCHANGED <<leaders, released, reads, committed, lost>>
 
