@@ -104,6 +104,9 @@ class Hosts:
             self.members.pop((host, other["shard"]["group"]), None)
         version, before = self.version(group, shard["version"]), self.members.get((host, group))
         if before is None:
+            # A damaged member that is being destroyed holds no keys, although its record may still be there.
+            for condemned in sorted(it for it in self.condemned if it[0] == host and it in self.members):
+                self.on_removed(*condemned)
             self.add("found" if has_data else "join", host, group, version=version)
         elif before != (version, has_data):
             self.add("install" if is_snapshot else "apply", host, group, version=version)
