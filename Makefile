@@ -286,6 +286,7 @@ swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS se
 	$(CARGO) build --release -p raft-testkit
 	"$(TARGET_DIR)/release/raft-testkit" swarm --cores --seeds 0..$$((5 * $(SEEDS)))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --cores --seeds 1000000..$$((1000000 + $(SEEDS)))
+	"$(TARGET_DIR)/release/raft-testkit" swarm --cores --seeds 2000000..$$((2000000 + $(SEEDS)))
 	"$(TARGET_DIR)/release/raft-testkit" swarm --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/release/raft-testkit" swarm --operator --seeds 0..$(SEEDS)
 	"$(TARGET_DIR)/release/raft-testkit" swarm --operator --seeds 1000000..$$((1000000 + $(SEEDS) / 10))

@@ -201,14 +201,22 @@ HasVote(s) ==
         /\ s.id[1] \in Voters(MembershipAt(s, index))
         /\ Guard("VoteIsNotInherited", \A later \in index..Len(s.log) : Admits(MembershipAt(s, later), s.id))
 
+LacksPins(s) ==
+    /\ VersionAt(s.log, Len(s.log)) = 0
+    /\ Cardinality(s.first.voters) > 1 /\ \E v \in s.first.voters : Pin(s.first, v) = Unpinned
+
 \* Pre-votes only keep a voter from campaigning, so it may do without them. A
 \* node without a vote may campaign too, for voters that lack its entries. It
-\* needs pre-votes, since its predecessor may have led the same term.
-Campaign(n, term) ==
-    LET s == node[n] IN
+\* needs pre-votes, since its predecessor may have led the same term. So does a
+\* founder that lacks the pins, where the first leader needs every founder.
+Campaign(n, term, needsEveryFounder) ==
+    LET s == node[n]
+        hasPreVotes == HasQuorum(s, PreVoters(s, term) \cup {s.id})
+    IN
     /\ s.role # "leader" /\ term > s.term /\ InForce(s).voters # {}
     /\ Guard("OnlyAdmittedNodeCampaigns", Admits(InForce(s), s.id))
-    /\ Guard("NonVoterNeedsPreVotes", HasVote(s) \/ HasQuorum(s, PreVoters(s, term) \cup {s.id}))
+    /\ Guard("NonVoterNeedsPreVotes", HasVote(s) \/ hasPreVotes)
+    /\ Guard("FounderNeedsPreVotes", needsEveryFounder /\ LacksPins(s) => hasPreVotes)
     /\ Become(n, [InTerm(s, term) EXCEPT !.role = "candidate", !.vote = s.id])
     /\ UNCHANGED <<leaders, released, reads, committed, lost>>
 
@@ -231,15 +239,20 @@ Lead(n, s) ==
     /\ leaders' = (<<s.id, s.term>> :> [log |-> s.log, first |-> s.first, commit |-> s.commit,
                                         base |-> s.base, isWitness |-> s.isWitness]) @@ leaders
 
-\* An empty log may be that of a founder which has lost its disk.
-Win(n, voters, needsEveryFounder) ==
-    LET s == node[n] IN
-    /\ s.role = "candidate" /\ voters \subseteq s.votes /\ HasQuorum(s, voters)
-    /\ Guard("FirstLeaderNeedsEveryVote",
-             needsEveryFounder /\ s.log = <<>> => s.first.voters \subseteq Counted(s, voters))
-    /\ Lead(n, [s EXCEPT !.role = "leader", !.leader = s.id, !.votes = {},
-                         !.log = Append(@, Entry(s.term, NoPeer, NoMembership))])
-    /\ UNCHANGED <<released, reads, committed, lost>>
+\* An empty log may be that of a founder which has lost its disk, and a log
+\* without the founders' pins would count the vote of its successor. So such a
+\* candidate needs every vote, and pins the incarnations that it has met.
+Win(n, voters, needsEveryFounder, met) ==
+    LET s == node[n]
+        needsAll == needsEveryFounder /\ (s.log = <<>> \/ (LacksPins(s) /\ IsOn("UnpinnedLogNeedsEveryVote")))
+        pinsAll == needsEveryFounder /\ LacksPins(s) /\ IsOn("FirstLeaderPinsFounders")
+        pins == IF pinsAll THEN <<Entry(s.term, s.id, [s.first EXCEPT !.pins = met])>> ELSE <<>>
+    IN /\ s.role = "candidate" /\ voters \subseteq s.votes /\ HasQuorum(s, voters)
+       /\ needsAll => s.first.voters \subseteq Counted(s, voters)
+       /\ pinsAll => DOMAIN met = Members(s.first) /\ \A v \in s.first.voters : met[v] # Unpinned
+       /\ Lead(n, [s EXCEPT !.role = "leader", !.leader = s.id, !.votes = {},
+                            !.log = Append(@, Entry(s.term, NoPeer, NoMembership)) \o pins])
+       /\ UNCHANGED <<released, reads, committed, lost>>
 
 -----------------------------------------------------------------------------
 (* Replication *)

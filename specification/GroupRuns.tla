@@ -26,6 +26,9 @@ LaterDisk == 1
 FirstMembership ==
     [NoMembership EXCEPT !.voters = Founders, !.pins = [n \in Founders |-> IF ArePinned THEN FirstDisk ELSE Unpinned]]
 
+\* The setting of the first election. With it off, a majority is enough.
+NeedsEveryFounder == ~ArePinned /\ IsOn("FirstLeaderNeedsEveryVote")
+
 Init == InitWith(FirstMembership, Witnesses, FirstDisk)
 
 -----------------------------------------------------------------------------
@@ -79,12 +82,14 @@ MayBeInForce ==
 
 HasItsDisk(m, n) == IF Pin(m, n) = Unpinned THEN \A p \in lost : p[1] # n ELSE Admits(m, node[n].id)
 
-\* These nodes may vote before they are pinned.
-VotesUnpinned(n) == n \in Founders \/ \E order \in Orders : order[1] = "set voters" /\ n \in order[2]
+\* These nodes may count in a quorum before they are pinned.
+VotesUnpinned(n) ==
+    IF n \in Founders THEN ~ArePinned /\ ~NeedsEveryFounder
+    ELSE \E order \in Orders : order[1] = "set voters" /\ n \in order[2]
 
 IsPinnedEverywhere(n) ==
-    \A m \in MayBeInForce \cup {InForce(node[v].disk) : v \in Voters(LastCommitted)} :
-        n \in Voters(m) => Pin(m, n) # Unpinned
+    \A m \in MayBeInForce : n \in Voters(m) =>
+        \A known \in {m} \cup {InForce(node[v].disk) : v \in Voters(m)} : Pin(known, n) # Unpinned
 
 MayLoseDisk(n) ==
     /\ Assumption("QuorumKeepsItsDisks", \A m \in MayBeInForce : IsQuorum(m, {v \in Nodes \ {n} : HasItsDisk(m, v)}))
@@ -103,6 +108,9 @@ HighestTerm == LET terms == {node[n].term : n \in Nodes} IN CHOOSE t \in terms :
 \* Hearing of a term and campaigning in the next one are one step.
 TermsToBegin(n) == {t \in 1..Min(HighestTerm + 1, Len(Candidates)) : n \in Candidates[t]}
 
+\* A candidate may have heard from the successor of a founder since its vote.
+Met(s) == {met \in [Founders -> {FirstDisk, LaterDisk}] : \A v \in Founders : <<v, met[v]>> \in s.votes \cup {node[v].id}}
+
 Leads(n) ==
     LET s == node[n] IN
     \/ \E index \in s.commit + 1..Len(s.log) : Commit(n, index, Holders(s, index))
@@ -114,8 +122,8 @@ Leads(n) ==
 
 Acts(n) ==
     LET s == node[n] IN
-    \/ \E term \in TermsToBegin(n) : Campaign(n, term)
-    \/ HasRoom(s) /\ Win(n, s.votes, ~ArePinned)
+    \/ \E term \in TermsToBegin(n) : Campaign(n, term, NeedsEveryFounder)
+    \/ HasRoom(s) /\ s.role = "candidate" /\ \E met \in Met(s) : Win(n, s.votes, NeedsEveryFounder, met)
     \/ s.role = "leader" /\ Leads(n)
     \/ s.unsynced # <<>> /\ Sync(n, 1)
     \/ s.isWitness /\ \E base \in s.base + 1..s.commit : DropEntries(n, base)
@@ -132,7 +140,7 @@ Receives(n, peer) ==
     \/ LET c == node[peer[1]] IN
        /\ c.id = peer /\ peer[1] # n
        /\ \/ MayRequestVotes(c) /\ Vote(n, peer, c.term, Last(c.log))
-          \/ /\ "pre-vote" \in Events /\ ~HasVote(c) /\ c.log # <<>>
+          \/ /\ ("pre-vote" \in Events /\ ~HasVote(c) /\ c.log # <<>>) \/ (NeedsEveryFounder /\ LacksPins(c))
              /\ \E term \in TermsToBegin(peer[1]) : term > c.term /\ GrantPreVote(n, peer[1], term, Last(c.log))
     \/ \E l \in {it \in DOMAIN leaders : it[1] = peer /\ MayFollow(n, it)} :
         \/ \E last \in 1..Len(leaders[l].log) : \E prev \in {leaders[l].base, last - 1, last} :

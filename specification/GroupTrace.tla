@@ -63,11 +63,13 @@ Step(e) ==
          [] e.is = "consider pre-vote" ->
                 Try(e.isGranted \/ WouldVote(n, e.term, e.last), GrantPreVote(n, e.candidate, e.term, e.last))
          [] e.is = "campaign" ->
-                /\ e.term = s.term + 1 /\ Campaign(n, e.term)
+                /\ e.term = s.term + 1 /\ Campaign(n, e.term, e.needsEveryFounder)
                 /\ (e.needsPreVotes => HasQuorum(s, (PreVoters(s, e.term) \cap SetOf(e.preVoters)) \cup {s.id})) = TRUE
          [] e.is = "vote" ->
                 Try(~e.isRepeated \/ MayVote(n, e.candidate, e.term, e.last), Vote(n, e.candidate, e.term, e.last))
-         [] e.is = "win" -> Win(n, s.votes \cap SetOf(e.voters), e.needsEveryFounder)
+         [] e.is = "win" ->
+                Win(n, s.votes \cap SetOf(e.voters), e.needsEveryFounder,
+                    IF e.pinned = <<>> THEN <<>> ELSE MembershipOf(e.pinned[1]).pins)
          [] e.is = "propose" -> Propose(n)
          [] e.is = "change membership" -> ChangeMembership(n, MembershipOf(e.membership))
          [] e.is = "commit" ->

@@ -285,10 +285,12 @@ Serving == {g \in Shards \ lost : ~Is(Current(g), "frozen")}
 IsAbandoned(g) == Is(Current(g), "frozen") /\ Current(g).change.merge.target \in lost
 
 \* A new shard takes these keys, with data from a backup or from survivors.
-\* The first shard of a cluster begins in the same way.
+\* The first shard of a cluster begins in the same way. A frozen source must
+\* have lost its quorum too, since a late abort of its target would thaw it.
 Restore(g, keys, epoch, seats) ==
     /\ g \notin Shards
     /\ Guard("RestoreRefusesOwnedKeys", \A other \in Live : IsAbandoned(other) \/ Current(other).keys \cap keys = {})
+    /\ Guard("RestoreRefusesFrozenSource", \A other \in Live : IsAbandoned(other) => Current(other).keys \cap keys = {})
     /\ Guard("RestoreSettlesMergeFirst",
              \A other \in Live : Is(Current(other), "merging") => Current(other).change.keys \cap keys = {})
     /\ Guard("RestoreCoversBothSidesOfMerge",

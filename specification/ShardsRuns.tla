@@ -96,9 +96,9 @@ Follows(h, g, notes) ==
 
 HasRestored == \E order \in Orders \ orders : order[1] = "restore"
 
-\* The hosts of a lost shard are stopped before its keys are restored.
 AllNotes ==
-    UNION {NotesAbout(g) : g \in {it \in Shards : Assumption("LostShardIsSilent", ~(it \in lost /\ HasRestored))}}
+    {note \in UNION {NotesAbout(g) : g \in Shards} :
+        Assumption("NoFreezeAfterRestore", ~(note.shard \in lost /\ HasRestored /\ Is(note, "merging")))}
 
 Ordered(order) ==
     LET g == order[2] IN

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_core::{Incarnation, MemberInfo, MembershipChange, NodeId};
+use raft_core::{FirstElection, Incarnation, MemberInfo, MembershipChange, NodeId};
 use raft_testkit::{Cluster, Crash, any, append, append_response, pre_vote};
 
 fn ids(of: &[u64]) -> BTreeSet<NodeId> {
@@ -112,7 +112,7 @@ fn change_can_be_requested_again_after_a_leader_failed_between_its_steps() {
 /// of a voter before that.
 #[test]
 fn voter_keeps_the_incarnation_that_the_leader_has_met() {
-    let mut c = Cluster::new(3).bootstrap_each_start();
+    let mut c = unpinned_founders();
     c.elect(1);
     c.deliver_all();
     assert_eq!(c.status(1).membership.incarnation(NodeId(3)), None);
@@ -123,10 +123,16 @@ fn voter_keeps_the_incarnation_that_the_leader_has_met() {
     c.expect(same).is_membership_changed();
 }
 
+/// A first leader that a majority elects pins them only with a heartbeat.
+fn unpinned_founders() -> Cluster {
+    let cluster = Cluster::new(3).bootstrap_each_start();
+    cluster.config(|settings| settings.first_election = FirstElection::Majority)
+}
+
 /// The same without a change of the membership, before any leader has pinned an incarnation.
 #[test]
 fn successor_of_a_voter_does_not_count_although_no_incarnation_is_pinned() {
-    let mut c = Cluster::new(3).bootstrap_each_start();
+    let mut c = unpinned_founders();
     supersede_leader_and_wipe_voter(&mut c);
     c.campaign(3);
     c.deliver(pre_vote().from(3).to(2));

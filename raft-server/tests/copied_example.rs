@@ -11,8 +11,7 @@ use raft_core::{
 };
 use raft_server::typed::{InMemory, TypedMachine};
 use raft_server::{
-    BoxError, Consistency, MembershipInForce, NewCluster, Node, NodeBuilder, NodeHandle,
-    ProposeError, ReadError,
+    BoxError, Consistency, NewCluster, Node, NodeBuilder, NodeHandle, ProposeError, ReadError,
 };
 use raft_server_fixtures::setup::within;
 use raft_storage::{FileLogOptions, FileLogStore, new_identity};
@@ -93,10 +92,7 @@ impl Bank {
         let [first, second, third] = <[NodeHandle; 3]>::try_from(nodes).unwrap();
         first.campaign().await;
         for node in [&first, &second, &third] {
-            let is_pinned = |known: &MembershipInForce| {
-                MEMBERS.iter().all(|node| known.membership.incarnation(*node).is_some())
-            };
-            within(node.membership().wait_for(is_pinned)).await.unwrap();
+            within(node.history().wait_for(|it| it.id.is_some())).await.unwrap();
         }
         hub.isolate(NodeId(2));
         within(deposit(&[&first, &third])).await;

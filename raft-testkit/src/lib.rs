@@ -207,7 +207,7 @@ pub use counter::Counter;
 pub use machine_disks::{MachineDisks, MachineOnDisk};
 pub use port_call::PortCall;
 pub use raft_storage::{MemLogStore, log_store_suite};
-pub use seeds::WITNESS_SEEDS;
+pub use seeds::{BOOTSTRAP_SEEDS, WITNESS_SEEDS};
 pub use selector::{
     Selector, any, append, append_response, heartbeat, install_snapshot, pre_vote,
     pre_vote_response, propose, propose_response, read_index, read_index_response, timeout_now,

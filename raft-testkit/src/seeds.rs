@@ -9,6 +9,10 @@ use std::thread;
 /// The seeds whose random runs have witnesses, among the runs of cores and the runs with an operator.
 pub const WITNESS_SEEDS: Range<u64> = 1_000_000..2_000_000;
 
+/// The seeds whose runs of cores begin as a server's cluster does: no founder is pinned, and one that loses its disk bootstraps
+/// again.
+pub const BOOTSTRAP_SEEDS: Range<u64> = 2_000_000..3_000_000;
+
 /// Runs seeds on as many threads as there are cores, until one fails. Returns the lowest seed that fails.
 pub fn lowest_failure(seeds: &Range<u64>, passes: impl Fn(u64) -> bool + Sync) -> Option<u64> {
     let (next, failed) = (AtomicU64::new(seeds.start), AtomicU64::new(u64::MAX));

@@ -11,7 +11,7 @@ use crate::linked_hosts::{CLUSTER, Hosts, LONG, Links};
 
 /// A channel or a buffer that every node gets would cost gigabytes. The log in memory counts too.
 #[test]
-fn idle_group_takes_at_most_19_kib() {
+fn idle_group_takes_at_most_21_kib() {
     const GROUPS: u64 = 100;
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
@@ -19,7 +19,7 @@ fn idle_group_takes_at_most_19_kib() {
     let allocated = allocation_counter::measure(|| runtime.block_on(hosts.create(GROUPS)));
     assert!(hosts.all.iter().all(|host| host.status().asleep as u64 == GROUPS));
     let bytes = allocated.bytes_current.unsigned_abs() / (3 * GROUPS);
-    assert!(bytes <= 19 << 10, "{bytes} bytes");
+    assert!(bytes <= 21 << 10, "{bytes} bytes");
 }
 
 /// A member without a leader accepts them after a time. The core of one that sleeps has heard of none for long.

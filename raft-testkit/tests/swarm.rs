@@ -24,6 +24,12 @@ fn seeds_with_witnesses_keep_the_rules_and_converge() {
     println!("{}", Swarm::of_seeds(first..first + tidy::usual_or_thorough(150, 500)).run());
 }
 
+#[test]
+fn seeds_whose_founders_bootstrap_keep_the_rules_and_converge() {
+    let first = raft_testkit::BOOTSTRAP_SEEDS.start;
+    println!("{}", Swarm::of_seeds(first..first + tidy::usual_or_thorough(150, 500)).run());
+}
+
 /// With the same number of inputs to nodes: whole runs against fewer runs and copies of them.
 #[test]
 fn steered_schedules_reach_more_situations() {

@@ -156,7 +156,8 @@ class Cluster:
         node, term = self.nodes[step["node"]], step["term"]
         needs_pre_votes = step["pre_vote"] and not node.is_asked_to_campaign
         pre_voters = sorted(node.pre_votes.get(term, ()))
-        self.add("campaign", step["node"], term=term, needsPreVotes=needs_pre_votes, preVoters=pre_voters)
+        self.add("campaign", step["node"], term=term, needsPreVotes=needs_pre_votes, preVoters=pre_voters,
+                 needsEveryFounder=step["first_election"] == "EveryVoter")
         node.enter(term)
         node.role = "candidate"
 
@@ -166,9 +167,12 @@ class Cluster:
         entries = [entry for write in step["writes"] for entry in write["entries"]]
         if node.role != "leader":
             needs_all = step["first_election"] == "EveryVoter"
-            self.add("win", id, voters=sorted({own, *node.votes}), needsEveryFounder=needs_all)
+            # Only the pins of the founders follow the empty entry in the step of an election.
+            pins = [entry["membership"] for entry in entries[1:2] if entry["membership"]]
+            pinned = [membership(it) for it in pins]
+            self.add("win", id, voters=sorted({own, *node.votes}), needsEveryFounder=needs_all, pinned=pinned)
             self.add("properties", id)
-            node.role, entries = "leader", entries[1:]
+            node.role, entries = "leader", entries[1 + len(pins):]
         holders = sorted({own, *(peer for peer, index in node.acks.items() if index >= step["commit"])})
         # A commit lets the next membership follow in the same step, and a membership may allow a commit.
         if step["commit"] != node.commit and entries:

@@ -15,6 +15,7 @@ import tlc
 import traces
 
 WITNESS_SEEDS = 1_000_000
+BOOTSTRAP_SEEDS = 2_000_000
 # TLC holds all runs of a batch in memory.
 BATCH = 100
 SEARCH_SECONDS = "240"
@@ -26,7 +27,7 @@ def of_the_code(target: Path) -> Iterator[tuple[bool, str]]:
     cores, shards, worlds = (range(table[key]) for key in ("cores", "shards", "worlds"))
     scenarios = sorted((tlc.ROOT / "raft-testkit/scenarios").glob("*.raft"))
     of_cores = {path.stem: ["run", str(path)] for path in scenarios}
-    of_cores |= swarms("cores", [*cores, *(WITNESS_SEEDS + seed for seed in cores)])
+    of_cores |= swarms("cores", [first + seed for first in (0, WITNESS_SEEDS, BOOTSTRAP_SEEDS) for seed in cores])
     # Every fourth world has shards.
     of_shards = swarms("shards", list(shards)) | swarms("world", [4 * seed + 3 for seed in worlds])
     for module, commands in (("GroupTrace", of_cores), ("ShardsTrace", of_shards)):
@@ -90,7 +91,8 @@ def kind_of(mistake: dict[str, Any]) -> str:
 def record_failure(program: Path, number: int, mistake: dict[str, Any], log: Path) -> None:
     """The run is the first that violates a rule of the testkit. The model is off: it would end the run earlier."""
     variables = os.environ | {"RAFT_MUTANT": str(number), "RAFT_SWARM_RULES": "without-model"}
-    search = [SEARCH_SECONDS, kind_of(mistake), str(int("with_witnesses" in mistake)), *mistake.get("needs", [])]
+    million_of_seeds = "2" if "with_bootstrap" in mistake else "1" if "with_witnesses" in mistake else "0"
+    search = [SEARCH_SECONDS, kind_of(mistake), million_of_seeds, *mistake.get("needs", [])]
     found = subprocess.run([program, *search], env=variables, capture_output=True, text=True, check=True).stdout
     if not found:
         raise tlc.CannotCheck(f"no random run has found the mistake {mistake['name']} in {SEARCH_SECONDS} s")

@@ -129,8 +129,7 @@ class Hosts:
         first, last = self.keys(restored)
         for group, log in self.logs.items():
             own_first, own_last = self.keys(log[-1])
-            is_frozen = "Frozen" in (log[-1]["change"] or {})
-            if group != restored["group"] and own_first <= last and first <= own_last and not is_frozen:
+            if group != restored["group"] and own_first <= last and first <= own_last:
                 number = self.number(group)
                 entries = [at for at, it in enumerate(self.events)
                            if it["shard"] == number and it["is"] in ("restore", "commit", "start")]

@@ -94,6 +94,8 @@ pub enum FirstElection {
     Majority,
     /// Every voter. A voter whose log has entries refuses, so that a lost majority is noticed. The
     /// cluster has no leader before all its voters have started.
+    ///
+    /// The first leader pins their incarnations in its second entry. A candidate that lacks that entry needs every vote, too.
     EveryVoter,
 }
 

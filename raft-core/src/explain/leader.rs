@@ -41,7 +41,7 @@ pub enum LeaderFinding {
         /// The others.
         silent: Vec<SilentNode>,
     },
-    /// The log has no entry: the first leader needs the votes of all voters
+    /// The log has no entry, or lacks the pins of the founders: the first leader needs the votes of all voters
     /// ([`FirstElection::EveryVoter`](crate::FirstElection::EveryVoter)), and some have not responded.
     FirstElection {
         /// Those without contact.

@@ -94,7 +94,8 @@ pub enum MembershipChange {
         settings: Box<ClusterSettings>,
     },
     /// Sets voters and learners. Nodes that become voters are not waited for: add them as learners
-    /// first, so that the cluster stays available.
+    /// first, so that the cluster stays available. Name the [incarnation](MemberInfo::incarnation) of a new voter that the leader has
+    /// not met: until it is pinned, the other voters would count the vote of its successor.
     ///
     /// A voter that has lost its data may become a learner with its later incarnation. If other voters
     /// change, too, it is replaced before them, in a step of its own. A leader that fails between two

@@ -9,7 +9,6 @@ use crate::message::{
     ReadIndexResponse, RequestVote, RequestVoteResponse, TimeoutNow, TimeoutNowResponse,
 };
 use crate::role::{Role, Transition, reject_stale_append, reject_stale_snapshot};
-use crate::state::first_state::is_before_first_leader;
 use crate::state::{DependsOn, IncarnationChange, NodeState};
 use crate::types::{LogId, NodeId, Term};
 
@@ -83,7 +82,7 @@ fn receive(
 /// incarnation of that peer.
 fn check(role: &mut Role, state: &mut NodeState, message: &Message) -> Result<(), MessageRefusal> {
     message.check_envelope(&state.config().identity)?;
-    let had_leader = !is_before_first_leader(state.log(), &state.memberships);
+    let had_leader = state.voting().has_had_leader();
     let (membership, last) = (state.memberships.current(), state.log().last());
     match state.incarnations.record(message, membership, last, had_leader)? {
         IncarnationChange::None => {}

@@ -20,9 +20,10 @@ pub(crate) enum Transition {
 }
 
 impl Transition {
-    /// Starts an election, with a pre-vote if the settings have one or this node has no vote of its own.
+    /// Starts an election, with a pre-vote if the settings have one or a predecessor of this node may have led the next term.
     pub(crate) fn campaign(state: &NodeState, cause: RoleCause) -> Self {
-        if state.config().pre_vote || !state.voting().has_own_vote() {
+        let voting = state.voting();
+        if state.config().pre_vote || !voting.has_own_vote() || voting.awaits_pins() {
             Self::PreCandidate { cause }
         } else {
             Self::Candidate { cause }

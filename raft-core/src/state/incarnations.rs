@@ -20,7 +20,8 @@
 //! - None of this depends on the order of their numbers, which come from clocks. The order only
 //!   separates two incarnations that a configuration does not tell apart.
 //! - A leader pins the incarnation of a member with the first heartbeat after it has met the member and
-//!   committed in its term, or with the change that gives it a vote. Until then a node takes the incarnation of a voter that it has met for the
+//!   committed in its term, or with the change that gives it a vote. A first leader that needs every vote pins the
+//!   founders at once. Until then a node takes the incarnation of a voter that it has met for the
 //!   pinned one, unless no leader was ever elected: before that a voter has nothing to lose.
 
 use alloc::vec::Vec;

@@ -277,13 +277,13 @@ impl NodeState {
 
     /// Who may vote, campaign and be elected.
     pub(crate) fn voting(&self) -> Voting<'_> {
-        let (membership, commit) = (self.membership(), self.commit_index());
         Voting {
             config: self.config(),
             log: &self.log,
             memberships: &self.memberships,
-            membership,
-            commit,
+            membership: self.membership(),
+            commit: self.commit_index(),
+            has_rules_of_format_3: self.has_rules_of_format_3,
         }
     }
 

@@ -16,6 +16,7 @@ pub(crate) struct Voting<'a> {
     /// The configuration in force.
     pub(super) membership: &'a Membership,
     pub(super) commit: LogIndex,
+    pub(super) has_rules_of_format_3: bool,
 }
 
 impl Voting<'_> {
@@ -78,11 +79,30 @@ impl Voting<'_> {
             && (!self.needs_every_voter() || membership.voters.iter().copied().all(agrees))
     }
 
-    /// Whether this node needs every vote: its log has no entry but the configuration of the bootstrap,
-    /// as in a new cluster, or after the loss of its store.
+    /// Whether this node needs every vote: its log has no entry, as in a new cluster or after the loss of its store, or it
+    /// [awaits the pins](Self::awaits_pins).
     pub(crate) fn needs_every_voter(&self) -> bool {
+        self.awaits_pins()
+            || self.config.first_election == FirstElection::EveryVoter
+                && is_before_first_leader(self.log, self.memberships)
+    }
+
+    /// Whether the log lacks the entry in which a first leader that needs every vote pins the founders. Until then this
+    /// node cannot tell a founder from its successor, which lacks the entries that the founder has helped to commit. It
+    /// may be such a successor itself.
+    pub(crate) fn awaits_pins(&self) -> bool {
+        let voters = &self.membership.voters;
         self.config.first_election == FirstElection::EveryVoter
-            && is_before_first_leader(self.log, self.memberships)
+            && self.has_rules_of_format_3
+            && self.memberships.version() <= LogId::FIRST_STATE.index
+            && voters.len() > 1
+            && voters.iter().any(|&voter| self.membership.incarnation(voter).is_none())
+    }
+
+    /// Whether a voter that loses its disk may have lost something. Until then its successor takes its place: a node that
+    /// awaits the pins needs that vote, too.
+    pub(crate) fn has_had_leader(&self) -> bool {
+        !is_before_first_leader(self.log, self.memberships) && !self.awaits_pins()
     }
 
     /// Whether this node may vote for a candidate whose log ends with `last_log`.

@@ -166,11 +166,12 @@ fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result
         (mutant.in_host, 1),
     ];
     let kind = kinds.into_iter().find_map(|(is_it, kind)| is_it.then_some(kind)).unwrap_or(0);
+    let million_of_seeds = if mutant.with_bootstrap { 2 } else { u8::from(mutant.with_witnesses) };
     // The system ends a step that does not end: a mistake in the list, which no rule can find.
     let output = Command::new("sh")
         .args(["-c", "ulimit -t \"$0\" && exec \"$@\"", &(2 * seconds + 10).to_string()])
         .arg(runner)
-        .args([seconds.to_string(), kind.to_string(), u8::from(mutant.with_witnesses).to_string()])
+        .args([seconds.to_string(), kind.to_string(), million_of_seeds.to_string()])
         .args(&mutant.needs)
         .env("RAFT_MUTANT", number.to_string())
         .stderr(Stdio::null())

@@ -51,6 +51,9 @@ pub(crate) struct Mutant {
     /// Whether the runs need witnesses.
     #[serde(default)]
     pub(crate) with_witnesses: bool,
+    /// Whether the runs need founders that are not pinned.
+    #[serde(default)]
+    pub(crate) with_bootstrap: bool,
 }
 
 /// A change to a file.

@@ -5,7 +5,7 @@ use raft_core::{Entry, LogIndex, Membership, NodeId, Payload, RoleKind};
 use super::checker::Checker;
 use super::observed::{EntryDigest, ObservedNode, node_id};
 use super::rule::Rule;
-use crate::model::may_follow;
+use crate::model::{may_follow, pins_founders};
 use crate::network::slot_of;
 use crate::trace::record::MembershipView;
 
@@ -21,6 +21,10 @@ impl Checker {
             let commit = node.commit.min(node.hard_state.commit);
             node.memberships.since(commit).chain(node.durable_memberships.since(commit))
         })
+    }
+
+    pub(crate) fn has_lost_a_disk(&self, node: NodeId) -> bool {
+        self.wiped.keys().any(|&(wiped, _)| wiped == node)
     }
 
     /// The incarnation of a node that this configuration pins, or the current one.
@@ -65,7 +69,8 @@ impl Checker {
         }
         let leads = node.role == Some(RoleKind::Leader) && entry.term() == node.term;
         let commit_term = ObservedNode::at(&node.log, commit).map(|digest| digest.term);
-        if leads && (version > commit || commit_term != Some(node.term)) {
+        let is_early = version > commit || commit_term != Some(node.term);
+        if leads && is_early && !pins_founders(version, before, after) {
             let earlier =
                 (format!("{id:?} has membership {version} and has committed {commit}"), record);
             let later = (

@@ -1,6 +1,6 @@
 //! Changes of the configuration, and transfers of the leadership (thesis chapters 3.10 and 4).
 
-use raft_core::{AppendEntries, Entry, Membership, NodeId, Payload, TimeoutNow};
+use raft_core::{AppendEntries, Entry, LogId, LogIndex, Membership, NodeId, Payload, TimeoutNow};
 
 use super::action::{Action, Possible};
 use super::server::{Server, State};
@@ -27,11 +27,21 @@ pub(crate) fn may_follow(before: &Membership, after: &Membership) -> bool {
     }
 }
 
+/// Whether a configuration only adds incarnations to that of the bootstrap, which has this version. No quorum changes, so it
+/// needs no commit before it.
+pub(crate) fn pins_founders(version: LogIndex, before: &Membership, after: &Membership) -> bool {
+    version <= LogId::FIRST_STATE.index && before.voters == after.voters && !after.is_joint()
+}
+
 impl Server {
     /// The leader may append this configuration, which is in force at once.
     pub(super) fn may_change_configuration(&self, next: &Membership) -> Possible {
         let action = Action::new("ChangeConfiguration", "thesis §4.1");
         let current = self.log.configuration_at(self.log.last().index);
+        if current.is_some_and(|(index, it)| pins_founders(index, it, next) && may_follow(it, next))
+        {
+            return Ok(());
+        }
         action.requires(
             "the configuration in force is committed",
             current.is_some_and(|(index, _)| index <= self.commit_index),

@@ -62,5 +62,5 @@ mod snapshots;
 mod tests;
 
 pub(crate) use self::action::NotPossible;
-pub(crate) use self::membership::may_follow;
+pub(crate) use self::membership::{may_follow, pins_founders};
 pub(crate) use self::servers::Model;

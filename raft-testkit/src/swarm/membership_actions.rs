@@ -138,7 +138,11 @@ impl Run {
     pub(super) fn wipe(&mut self) {
         let node = self.random_node();
         let survives = |membership: &Membership| {
-            let keeps = |member: NodeId| member.get() != node && !self.is_lost(membership, member);
+            let keeps = |member: NodeId| {
+                member.get() != node
+                    && !self.is_lost(membership, member)
+                    && !self.is_lost_founder(membership, member)
+            };
             let mut promoted = membership.clone();
             promoted.voters.extend(membership.learners.iter().filter(|&&learner| !keeps(learner)));
             // The loss of the only full copy stops a cluster.
@@ -151,7 +155,10 @@ impl Run {
                 && promoted.is_quorum(keeps)
                 && membership.voters.union(&membership.outgoing).copied().all(is_copy)
         };
-        let possible = self.cluster.checker.possible_memberships();
+        // Founders that all bootstrap again begin another history, which only whole nodes tell apart.
+        let first =
+            Some(&self.cluster.membership).filter(|_| self.cluster.settings.bootstraps_each_start);
+        let possible = self.cluster.checker.possible_memberships().chain(first);
         let pending = self.requested_members.iter().filter(|(request, _)| {
             // A change may be made in steps, the last one long after its request.
             self.cluster.outcome(*request).is_none()
@@ -203,6 +210,11 @@ impl Run {
     fn is_lost(&self, membership: &Membership, node: NodeId) -> bool {
         let current = self.cluster.nodes[slot_of(node)].config.identity().incarnation;
         membership.incarnation(node).is_some_and(|pinned| pinned != current)
+    }
+
+    /// Whether the configuration names a founder without its incarnation, and that node has lost a disk.
+    fn is_lost_founder(&self, membership: &Membership, node: NodeId) -> bool {
+        membership.incarnation(node).is_none() && self.cluster.checker.has_lost_a_disk(node)
     }
 
     /// Whether these voters have a quorum although the wiped nodes of `current` are lost.

@@ -12,7 +12,7 @@ use super::schedule::Schedule;
 use super::statistics::Statistics;
 use crate::cluster::{Cluster, RequestHandle, Timers};
 use crate::counter::Counter;
-use crate::seeds::WITNESS_SEEDS;
+use crate::seeds::{BOOTSTRAP_SEEDS, WITNESS_SEEDS};
 use crate::sim_node::SimNode;
 use crate::trace::record::CommandOutcome;
 
@@ -63,6 +63,9 @@ impl Run {
         if WITNESS_SEEDS.contains(&seed) {
             // 2+1, 3+1, 4+1 and 5+2, and spares of both kinds.
             cluster = (3..=plan.nodes as u64).step_by(3).fold(cluster, Cluster::witness);
+        }
+        if BOOTSTRAP_SEEDS.contains(&seed) {
+            cluster = cluster.bootstrap_each_start();
         }
         cluster.input_classes = Some(Box::default());
         let statistics = Statistics::default();

@@ -240,14 +240,7 @@ impl MembershipChanges {
         if is_held_up || self.check_idle(state).is_err() {
             return;
         }
-        let known = state.incarnations.to_pin(state.config().identity, state.membership());
-        if known.is_empty() {
-            return;
-        }
-        let mut next = state.membership().clone();
-        for (node, incarnation) in known {
-            next.nodes.entry(node).or_default().incarnation = Some(incarnation);
-        }
+        let Some(next) = with_known_incarnations(state) else { return };
         let before = state.memberships.version();
         append(state, replication, next);
         self.pass_over(before, state);
@@ -305,6 +298,31 @@ impl Promotion {
         }
         Ok(None)
     }
+}
+
+/// A leader that needed every vote has met every founder, and pins them before any command. It need not
+/// wait for a commit in its term, because the voters stay the same.
+pub(super) fn pin_founders(state: &mut NodeState, replication: &mut Replication) {
+    if state.voting().awaits_pins()
+        && let Some(next) = with_known_incarnations(state)
+    {
+        let index = state.log().last().index.next();
+        state.append(Entry::membership(LogId::new(state.term(), index), next));
+        replication.on_membership(state, &[]);
+    }
+}
+
+/// The configuration in force with the members pinned that this node has met. `None` if all of them are.
+fn with_known_incarnations(state: &NodeState) -> Option<Membership> {
+    let known = state.incarnations.to_pin(state.config().identity, state.membership());
+    if known.is_empty() {
+        return None;
+    }
+    let mut next = state.membership().clone();
+    for (node, incarnation) in known {
+        next.nodes.entry(node).or_default().incarnation = Some(incarnation);
+    }
+    Some(next)
 }
 
 fn change_in_progress(state: &NodeState) -> Refusal {
@@ -390,10 +408,11 @@ fn requested_configuration(
     if let Some((node, _)) = met.iter().copied().find(contradicts) {
         return Err(MembershipRefusal::IncarnationOfVoter(node));
     }
+    let adds_voter = target.voters.iter().any(|&voter| !current.is_voter(voter));
     for (node, incarnation) in met {
         // Until it is pinned, a voter that has never met it would take the vote of its successor.
-        let gains_vote = target.voters.contains(&node) && !current.is_voter(node);
-        if change.record().is_some() || gains_vote && state.has_rules_of_format_3 {
+        let meets_new_voter = adds_voter && target.voters.contains(&node);
+        if change.record().is_some() || meets_new_voter && state.has_rules_of_format_3 {
             target.nodes.entry(node).or_default().incarnation = Some(incarnation);
         }
     }

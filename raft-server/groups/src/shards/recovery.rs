@@ -23,7 +23,7 @@ use super::local::Local;
 use super::members::settle;
 use super::questions::{Answer, Question, SIGHTINGS_MAX, Sighting};
 use super::shard::Shard;
-use super::survey::{Verdict, are_alike, judge};
+use super::survey::{Verdict, are_alike, check_frozen_source, judge};
 use crate::error::GroupError;
 
 /// The name by which log filters select this file.
@@ -129,7 +129,8 @@ impl Shards {
     /// before its host becomes a member of the new shard. An old member without data is deleted.
     ///
     /// # Errors
-    /// Those of `create` and of `salvage`, and when the backup lacks one of the keys or cannot be read.
+    /// Those of `create` and of `salvage`, when a frozen source with these keys still has a quorum, and when the backup lacks
+    /// one of the keys or cannot be read.
     pub async fn restore(
         &self,
         group: GroupId,
@@ -143,6 +144,7 @@ impl Shards {
         self.check_unused(&self.local.table(), group)?;
         let pieces = backup.cut(&keys)?;
         let sightings = self.survey(lost, Some(group), time_max).await?;
+        check_frozen_source(&keys, &sightings)?;
         let old = pieces.iter().map(|it| &it.shard).chain(sightings.iter().map(|it| &it.shard));
         if let Some(other) = old.clone().find(|it| it.group == group) {
             return Err(ShardError::Invalid(format!(

@@ -35,18 +35,7 @@ pub(super) fn judge(
     sightings: &[Sighting],
     known: &BTreeSet<NodeId>,
 ) -> Result<Verdict, ShardError> {
-    let mut shards = BTreeMap::<_, Seen<'_>>::new();
-    for it in sightings {
-        let new = Seen { latest: it, members: Vec::new() };
-        let seen = shards.entry((it.shard.group, it.shard.history)).or_insert(new);
-        seen.latest = std::cmp::max_by_key(seen.latest, it, |it| {
-            (it.has_data, it.shard.version, it.is_confirmed)
-        });
-        seen.members.push(it);
-    }
-    let shards = Vec::from_iter(
-        shards.into_values().filter(|it| !it.members.iter().any(|it| it.is_replaced)),
-    );
+    let shards = current_shards(sightings);
     let (live, lost): (Vec<_>, Vec<_>) = shards.iter().partition(|it| it.is_live());
     let has_live_target =
         |source: &Shard| live.iter().any(|it| it.shard().keys.ends_at(&source.keys.start));
@@ -96,6 +85,37 @@ pub(super) fn judge(
     }
     let mut before = live.iter().filter(|it| it.shard().keys.ends_at(&keys.start));
     Ok(before.find_map(|it| it.release()).unwrap_or(Verdict::Lost))
+}
+
+/// Refuses to give lost keys a new shard while their frozen source has a quorum. An abort of its target may be in its log, or
+/// on its way, and would let it serve.
+pub(super) fn check_frozen_source(
+    keys: &KeyRange,
+    sightings: &[Sighting],
+) -> Result<(), ShardError> {
+    let shards = current_shards(sightings);
+    let live = shards.iter().filter(|it| it.is_live()).map(Seen::shard);
+    match live.filter(|it| it.frozen().is_some()).find(|it| it.keys.overlaps(keys)) {
+        Some(source) => Err(ShardError::Invalid(format!(
+            "shard {} is frozen for a merge, and has a quorum that may serve its keys again: save a salvage, and destroy its members until no quorum is left",
+            source.group
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The shards that no member knows to be replaced.
+fn current_shards(sightings: &[Sighting]) -> Vec<Seen<'_>> {
+    let mut shards = BTreeMap::<_, Seen<'_>>::new();
+    for it in sightings {
+        let new = Seen { latest: it, members: Vec::new() };
+        let seen = shards.entry((it.shard.group, it.shard.history)).or_insert(new);
+        seen.latest = std::cmp::max_by_key(seen.latest, it, |it| {
+            (it.has_data, it.shard.version, it.is_confirmed)
+        });
+        seen.members.push(it);
+    }
+    shards.into_values().filter(|it| !it.members.iter().any(|it| it.is_replaced)).collect()
 }
 
 /// Whether two rounds have seen the same members with these keys.

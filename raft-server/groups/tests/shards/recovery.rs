@@ -177,11 +177,40 @@ async fn frozen_source_is_recovered_together_with_its_lost_target() {
         assert!(half.as_ref().unwrap_err().to_string().contains("both shards at once"), "{half:?}");
     }
     let backup = site.at(4).salvage(&from(b"", &[]), None, PATIENCE).await.unwrap();
+    for node in [1, 2] {
+        site.host(node).destroy(RIGHT).await.unwrap();
+    }
     restore(&site, &[4], &from(b"", &[]), &backup).await;
     assert_eq!([site.has(4, b"a").await, site.has(4, b"z").await], [Some(true); 2]);
+    until_replaced(&site, 3, RIGHT).await;
+}
+
+/// The thaw is in the log of the source's leader, where no survey sees it, and could be committed at any time.
+#[tokio::test(start_paused = true)]
+async fn keys_of_a_source_that_a_late_abort_could_thaw_are_not_restored() {
+    let site = Site::with_two_shards(Program::Plain, 4).await;
+    let backup = site.at(1).backup(&KeyRange::default(), None, PATIENCE).await.unwrap();
+    lead_at_1(&site).await;
+    site.drop_messages(|it| it.group == LEFT && it.from == NodeId(3));
+    let shards = site.at(1);
+    tokio::spawn(async move { shards.merge(LEFT, b"m", PATIENCE).await });
+    until_activity(&site, 3, b"z", Activity::Frozen(LEFT)).await;
+    site.drop_messages(|it| {
+        let has_entries =
+            matches!(it.body(), Body::AppendEntries(append) if !append.entries().is_empty());
+        if it.group == LEFT { it.from == NodeId(3) } else { it.group == RIGHT && has_entries }
+    });
+    Site::let_time_pass().await;
     for node in 1..=3 {
-        until_replaced(&site, node, RIGHT).await;
+        site.host(node).destroy(LEFT).await.unwrap();
     }
+    let lost = from(b"", &[]);
+    let restored = site.at(4).restore(NEW, voters([4]), &lost, &backup, PATIENCE).await;
+    (1..=3).for_each(|node| site.hub.cut(NodeId(node), NodeId(4)));
+    site.drop_messages(|_| false);
+    Site::let_time_pass().await;
+    assert_eq!([site.has(1, b"z").await, site.has(4, b"z").await], [Some(true), None]);
+    assert!(restored.unwrap_err().to_string().contains("until no quorum is left"));
 }
 
 /// An operator saves and destroys one replaced member after another, and may begin with the source.

@@ -14,7 +14,7 @@ use super::programs::Program;
 use super::setup::LARGE_BYTES;
 use super::state::{FOR_GOOD, World};
 
-/// Returns when each key of the cluster has a write, and each founder is pinned.
+/// Returns when each key of the cluster has a write.
 pub(super) async fn begin(world: &Arc<World>) {
     let (setup, shared) = (&world.setup, &world.shared);
     shared.end_faults();
@@ -45,7 +45,7 @@ pub(super) async fn begin(world: &Arc<World>) {
     for _ in 0..if setup.is_mild { 0 } else { shared.below(3) } {
         split_at(world, any_key(world)).await;
     }
-    settle_founders(world).await;
+    write_each_key(world).await;
     shared.begin_faults();
 }
 
@@ -84,15 +84,12 @@ async fn found(world: &World, first: u64) {
     let founders = witnesses.fold(Membership::of_voters(voters.clone()), Membership::with_witness);
     world.machines.ids().into_iter().for_each(|node| world.wipe(node));
     voters.for_each(|node| world.installation(node, |it| it.founds = Some(founders.clone())));
-    settle_founders(world).await;
+    write_each_key(world).await;
 }
 
-async fn settle_founders(world: &World) {
-    let is_pinned = |all: &Membership| all.voters.iter().all(|&it| all.incarnation(it).is_some());
+async fn write_each_key(world: &World) {
     for key in 0..KEYS {
-        while append_at_leader(world, key).await.is_none()
-            || !world.groups().iter().all(|(_, membership)| is_pinned(membership))
-        {
+        while append_at_leader(world, key).await.is_none() {
             sleep(Duration::from_millis(50)).await;
         }
     }

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use super::commit;
 use super::forwarded::ForwardedToLeader;
 use super::lease::Lease;
-use super::membership_change::MembershipChanges;
+use super::membership_change::{MembershipChanges, pin_founders};
 use super::preference::Preference;
 use super::read_index::{ReadQueue, respond_to_read_index};
 use super::replication::Replication;
@@ -70,6 +70,7 @@ impl Leader {
         let mut replication = Replication::begin(state);
         let next_index = state.log().last().index.next();
         state.append(Entry::empty(LogId::new(state.term(), next_index)));
+        pin_founders(state, &mut replication);
         replication.send_to_all(state);
         replication.send_heartbeats_to_withheld(state);
         let mut lease = Lease::default();

@@ -34,8 +34,8 @@ async fn maintenance(world: &World<'_>) {
     world.repeat(Constant, "Maintenance/Alarm: raised, listed and cleared", alarm).await;
 
     let revision = world.put(put("other/key")).await - 1;
-    let hash = async { _ = services.hash_store(caller, Empty {}).await.unwrap() };
-    world.once(Scan, "Maintenance/Hash", hash).await;
+    let hash = async |_| _ = services.hash_store(caller, Empty {}).await.unwrap();
+    world.repeat(Scan, "Maintenance/Hash", hash).await;
     let hash = async { _ = services.hash_kv(caller, HashKvRequest { revision }).await.unwrap() };
     world.once(Scan, "Maintenance/HashKV: a past revision", hash).await;
     let save = async {
