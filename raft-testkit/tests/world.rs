@@ -110,6 +110,13 @@ fn leader_replays_what_its_engine_has_applied_without_a_quorum() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// Node 5 lacks the addition of node 6, the only full member in its reach, and the witness has dropped that entry.
+#[test]
+fn member_accepts_an_unknown_voter_although_a_witness_keeps_leading() {
+    let plan = WorldPlan::read(&mut &include_bytes!("leading_witness.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// The founder has learned neither the identity of its shard nor of the split, and the child needs its host for a quorum.
 #[test]
 fn child_gets_its_voter_once_a_removed_founder_is_destroyed() {

@@ -210,8 +210,11 @@ impl PeerSet {
         removals.chain(self.outsiders.deadline()).min()
     }
 
+    /// A witness does not count. It may have dropped the entries that name the only full member which can lead, and it wins
+    /// one election after the other while this node refuses that member.
     fn knows(&self, leader: NodeId) -> bool {
-        self.current.contains(leader) || self.removed.contains_key(&leader)
+        let is_witness = self.current.is_witness(leader);
+        !is_witness && (self.current.contains(leader) || self.removed.contains_key(&leader))
     }
 
     fn apply(&self) {
