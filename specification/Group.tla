@@ -38,7 +38,8 @@ IsPrefix(short, long) == Len(short) <= Len(long) /\ short = Prefix(long, Len(sho
 -----------------------------------------------------------------------------
 (* Peers, memberships and logs *)
 
-\* A peer is <<node id, incarnation>>: one data directory of a node.
+\* A peer is a node as the others know it: <<node id, incarnation>>. A node
+\* that loses its disk is another peer, the successor of the earlier one.
 NoPeer == <<0, 0>>
 Unpinned == 0
 NoHistory == <<NoPeer, 0>>
@@ -112,7 +113,7 @@ DurableUpTo(s, index) ==
 \* A message that depends on persisted state is sent only once that is durable.
 IsVoteDurable(s) == s.disk.term = s.term /\ s.disk.vote = s.vote[1]
 MaySendVote(s) == Guard("VoteIsDurableFirst", IsVoteDurable(s))
-Acknowledged(s) ==
+DurablyMatched(s) ==
     IF ~IsOn("EntriesAreDurableFirst") THEN s.matched
     ELSE IF s.disk.term = s.term THEN DurableUpTo(s, Min(s.matched, Len(s.log))) ELSE 0
 
@@ -124,8 +125,8 @@ WithResponse(receiver, s) ==
     IF receiver.term # s.term THEN receiver
     ELSE IF receiver.role = "candidate" /\ s.vote = receiver.id /\ MaySendVote(s)
     THEN [receiver EXCEPT !.votes = @ \cup {s.id}]
-    ELSE IF receiver.role = "leader" /\ s.leader = receiver.id /\ Acknowledged(s) > AckOf(receiver, s.id)
-    THEN [receiver EXCEPT !.acks = (s.id :> Acknowledged(s)) @@ @]
+    ELSE IF receiver.role = "leader" /\ s.leader = receiver.id /\ DurablyMatched(s) > AckOf(receiver, s.id)
+    THEN [receiver EXCEPT !.acks = (s.id :> DurablyMatched(s)) @@ @]
     ELSE receiver
 
 WithWrite(s) ==
@@ -201,6 +202,7 @@ HasVote(s) ==
         /\ s.id[1] \in Voters(MembershipAt(s, index))
         /\ Guard("VoteIsNotInherited", \A later \in index..Len(s.log) : Admits(MembershipAt(s, later), s.id))
 
+\* Whether the log has no membership but that of the bootstrap, without pins.
 LacksPins(s) ==
     /\ VersionAt(s.log, Len(s.log)) = 0
     /\ Cardinality(s.first.voters) > 1 /\ \E v \in s.first.voters : Pin(s.first, v) = Unpinned
@@ -208,7 +210,8 @@ LacksPins(s) ==
 \* Pre-votes only keep a voter from campaigning, so it may do without them. A
 \* node without a vote may campaign too, for voters that lack its entries. It
 \* needs pre-votes, since its predecessor may have led the same term. So does a
-\* founder that lacks the pins, where the first leader needs every founder.
+\* founder that lacks the pins, if `needsEveryFounder': that is the setting
+\* by which the first election needs every founder.
 Campaign(n, term, needsEveryFounder) ==
     LET s == node[n]
         hasPreVotes == HasQuorum(s, PreVoters(s, term) \cup {s.id})
@@ -241,7 +244,8 @@ Lead(n, s) ==
 
 \* An empty log may be that of a founder which has lost its disk, and a log
 \* without the founders' pins would count the vote of its successor. So such a
-\* candidate needs every vote, and pins the incarnations that it has met.
+\* candidate needs every vote, and pins `met': the incarnation of each founder
+\* that it has heard last.
 Win(n, voters, needsEveryFounder, met) ==
     LET s == node[n]
         needsAll == needsEveryFounder /\ (s.log = <<>> \/ (LacksPins(s) /\ IsOn("UnpinnedLogNeedsEveryVote")))
@@ -327,7 +331,7 @@ Release(n, position, isBeyondBudget) ==
     LET s == node[n]
         full == {v \in Voters(InForce(s)) \ {n} : ~node[v].isWitness}
     IN /\ s.role = "leader" /\ ~s.isWitness /\ position \in released + 1..s.commit
-       /\ Guard("PositionIsOnLeadersDisk", position <= Acknowledged(s))
+       /\ Guard("PositionIsOnLeadersDisk", position <= DurablyMatched(s))
        /\ Guard("PositionIsAtFullVoters", isBeyondBudget \/ full \subseteq Counted(s, Holders(s, position)))
        /\ released' = position
        /\ UNCHANGED <<node, leaders, reads, committed, lost>>

@@ -28,7 +28,7 @@ class Check:
         result = f"violates {report.violated} in {report.steps} steps" if report.violated else "holds"
         line = f"{self.part} {self.name} {result}, {report.states:,} states, {report.seconds:.0f} s"
         if report.violated == self.expected and report.states + report.steps > 0:
-            return True, line
+            return True, f"{line}; see {report.output}" if report.violated else line
         return False, f"{line}; expected: {self.expected or 'no violation'}; see {report.output}"
 
 

@@ -59,7 +59,8 @@ def run(model: Model, directory: Path) -> Report:
     command = [
         "java", "-XX:+UseParallelGC", "-Xmx4g", "-Xss64m", f"-Duser.home={directory}", f"-Djava.io.tmpdir={directory}",
         f"-DTLA-Library={MODULES}", "-cp", class_path(), "tlc2.TLC",
-        "-deadlock", "-noGenerateSpecTE", "-checkpoint", "0", "-metadir", "states", *model.arguments, "Check",
+        "-deadlock", "-difftrace", "-noGenerateSpecTE", "-checkpoint", "0", "-metadir", "states",
+        *model.arguments, "Check",
     ]
     try:
         with output.open("w") as file:

@@ -22,7 +22,8 @@ impl Shards {
         self.local.table().owner(key).map(|it| it.shard.clone())
     }
 
-    /// The shards that hold data on this host, as its members have applied them, ascending by group.
+    /// The shards that hold data on this host, as its members have applied them, ascending by group. A
+    /// [replaced](crate::Finding::ReplacedShard) member is left out: [`GroupHost::groups`](crate::GroupHost::groups) has it.
     #[must_use]
     pub fn list(&self) -> Vec<Shard> {
         let table = self.local.table();
