@@ -117,6 +117,13 @@ fn member_accepts_an_unknown_voter_although_a_witness_keeps_leading() {
     WorldSwarm::carry_out(plan).unwrap();
 }
 
+/// The leader is low on space, reaches only the witness, and has never heard the other full member, which is up to date.
+#[test]
+fn leader_without_space_makes_room_for_a_voter_whose_log_it_does_not_know() {
+    let plan = WorldPlan::read(&mut &include_bytes!("unheard_voter.plan")[..]).unwrap();
+    WorldSwarm::carry_out(plan).unwrap();
+}
+
 /// The founder has learned neither the identity of its shard nor of the split, and the child needs its host for a quorum.
 #[test]
 fn child_gets_its_voter_once_a_removed_founder_is_destroyed() {

@@ -235,6 +235,16 @@ async fn majority_that_was_wiped_yields_to_the_third_which_is_not_removed() {
     }
 }
 
+/// The pins in its second entry are no sign that the cluster has served before.
+#[tokio::test(start_paused = true)]
+async fn history_whose_first_leader_needs_every_vote_begins_young() {
+    let mut site = Site::default();
+    site.needs_every_voter = true;
+    site.found(ALL, ALL).await;
+    site.write(1, "a").await;
+    assert!(!site.until(1, |it| it.id.is_some()).await.is_established);
+}
+
 /// Founders that have lost their data wait for the last one, as with any bootstrap that needs every voter.
 #[tokio::test(start_paused = true)]
 async fn founders_that_are_wiped_one_by_one_begin_a_new_cluster() {

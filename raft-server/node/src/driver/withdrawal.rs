@@ -8,7 +8,9 @@
 use std::collections::BTreeSet;
 
 use raft_core::recording::Note;
-use raft_core::{Finding, FollowerFinding, FollowerNeed, Input, NodeId, RoleKind};
+use raft_core::{
+    Finding, FollowerFinding, FollowerNeed, Input, LogIndex, NodeId, ProgressStatus, RoleKind,
+};
 
 use super::cycle::Driver;
 use super::health::{DOUBLINGS_MAX, TARGET};
@@ -130,15 +132,19 @@ impl Driver {
         }
     }
 
-    /// A leader that is low on space still serves something, so it makes room only for a voter that is certain to win.
+    /// A leader that is low on space still serves something, so it makes room only for a voter that is certain to win. One
+    /// whose log it has never seen gets a single try.
     fn would_serve_better(&self, voter: NodeId) -> bool {
         let health = self.health.health_of(voter, &self.core, self.now);
         if self.cause() != Some(Cause::LowOnSpace) {
             return health != Health::Stalled;
         }
         let lacks_entries = FollowerFinding::BeyondWitness { node: voter }.into();
+        let is_unheard = |it: &ProgressStatus| it.match_index == LogIndex::ZERO;
+        let is_first_try = self.health.withdrawal.as_ref().is_some_and(|it| it.failures == 0)
+            && self.core.status().progress.get(&voter).is_some_and(is_unheard);
         health < Health::LowOnSpace
-            && !self.core.explain(self.now).findings.contains(&lacks_entries)
+            && (is_first_try || !self.core.explain(self.now).findings.contains(&lacks_entries))
     }
 
     /// After each withdrawal that has not helped, this node leads for twice as long before it tries again.

@@ -28,7 +28,7 @@ pub(super) struct Leading {
     since: Timestamp,
     /// Whether it is the first leader of its history, and accepts no command before the identity is committed.
     pub(super) is_opening: bool,
-    /// Whether an earlier leader has appended a membership without an identity: the cluster has run before.
+    /// Whether an earlier leader has committed a membership without an identity: the cluster has run before.
     has_served: bool,
     /// Whether the record has all that this node would put there. Until then time or an applied entry may bring up a duty.
     pub(super) is_settled: bool,
@@ -59,7 +59,9 @@ impl Leading {
     pub(super) fn begin(core: &Node, own: &Own, now: Timestamp) -> Self {
         let is_explicit = own.is_strict && own.description.origin.is_some();
         let is_opening = !own.description.is_bound && (is_explicit || has_no_commands(core));
-        let has_served = !own.is_strict && own.in_force.0 > core.log_base().index;
+        // A first leader appends the pins of the founders with its first entry, so only committed ones show an earlier service.
+        let has_served = !own.is_strict
+            && own.committed.as_ref().is_some_and(|(version, _)| *version > core.log_base().index);
         let (term, is_settled) = (core.term(), false);
         Self { term, since: now, is_opening, has_served, is_settled, proposed_at: None }
     }
