@@ -38,7 +38,7 @@ MaySend(s, e) ==
          [] e.type = "append_entries" ->
                 /\ s.role = "leader" /\ e.commit <= s.commit
                 /\ \A id \in SetOf(e.entries) : Has(s.log, id[1], id[2])
-         [] e.type = "append_matched" -> s.disk.term = s.term /\ e.index <= Acknowledged(s)
+         [] e.type = "append_matched" -> s.disk.term = s.term /\ e.index <= DurablyMatched(s)
          [] e.type \in {"request_vote_response", "append_rejected"} -> s.disk.term = s.term
          [] e.type = "install_snapshot" ->
                 /\ s.role = "leader" /\ e.last[2] <= s.commit /\ Has(s.log, e.last[1], e.last[2])
