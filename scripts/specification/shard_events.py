@@ -59,6 +59,8 @@ class Hosts:
         self.members: dict[tuple[int, int], tuple[int, bool]] = {}
         # The members that an operator destroys.
         self.condemned: set[tuple[int, int]] = set()
+        # The members that a split has created in a write that was reported as failed.
+        self.unreported_children: set[tuple[int, int]] = set()
 
     def add(self, kind: str, host: int, group: int, **details: object) -> None:
         self.events.append({"is": kind, "host": host, "shard": self.number(group), "line": self.line, **details})
@@ -82,9 +84,18 @@ class Hosts:
         """A write that has failed may have taken effect."""
         group, record = details
         if record and record["stage"] != MERGED:
+            shard = record["shard"]
+            if (host, group) in self.unreported_children:
+                self.unreported_children.remove((host, group))
+                self.logs.setdefault(group, [shard])
+                self.members.setdefault((host, group), (1, True))
             version, has_data = self.members.get((host, group), (0, True))
-            is_next = has_data and self.version(group, record["shard"]["version"]) in (0, version, version + 1)
+            is_next = has_data and self.version(group, shard["version"]) in (0, version, version + 1)
             self.on_stored(host, [record, None, not is_next])
+            child = (shard["change"] or {}).get("Splitting")
+            has_applied = is_next and version > 0 and self.members.get((host, group)) == (version + 1, True)
+            if child and has_applied and shard["since"]["index"] == shard["version"]:
+                self.unreported_children.add((host, child))
 
     def on_stored(self, host: int, details: list[Any]) -> None:
         record, other, is_snapshot = details
