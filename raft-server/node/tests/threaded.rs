@@ -98,6 +98,9 @@ pub(crate) async fn three(hub: &Hub, change: fn(&mut Settings)) -> [(NodeHandle,
     one.wait_for_leader(WAIT_MAX).await.expect("a node is elected");
     // The leader then writes nothing by itself, so that a fault hits the write of the test.
     within(one.history().wait_for(|history| history.id.is_some())).await.expect("it runs");
+    // The followers alone may have committed that entry.
+    let last = one.status().await.raft.last_log.index;
+    one.wait_for_applied(last, WAIT_MAX).await.expect("its own disk has the entry");
     [(one, first), (two, second), (three, third)]
 }
 
