@@ -18,11 +18,8 @@ fn both(waits: bool) -> GroupMachine {
     GroupMachine::managed(Managed::new(machine).upgrade_on_command(waits))
 }
 
-/// Between its first election and its first agreement a new group refuses sessions as `NotManaged`.
 async fn session_at(host: &GroupHost, group: u64) -> u64 {
-    let member = member(host, group);
-    until("the members agree", || !member.history_now().agreements.is_empty()).await;
-    member.open_session_within("web", PATIENCE).await.unwrap()
+    member(host, group).open_session_within("web", PATIENCE).await.unwrap()
 }
 
 /// Returns whether the word was new.

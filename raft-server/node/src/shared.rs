@@ -114,6 +114,8 @@ pub(crate) struct PublishedStatus {
     pub(crate) stalls_while_leaving: bool,
     /// Whether it accepts no leadership for now, because it has served nobody as the leader.
     pub(crate) is_withdrawn: bool,
+    /// False if the members have not agreed on a managed state machine, and the history has begun.
+    pub(crate) may_be_managed: bool,
     /// Set at a leader that has long committed none of its entries: the voters that are low on space.
     pub(crate) stalled_commit: Option<Vec<NodeId>>,
     is_witness: bool,
@@ -324,6 +326,7 @@ impl PublishedStatus {
             is_restoring: core.restoring_to().is_some(),
             stalls_while_leaving: false,
             is_withdrawn: false,
+            may_be_managed: true,
             stalled_commit: None,
             is_witness: core.config().is_witness(),
             at: Instant::now(),

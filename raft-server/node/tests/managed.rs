@@ -289,6 +289,37 @@ async fn program_without_the_version_of_its_log_stops_and_changes_nothing() {
     assert_eq!(three.sum().await, 1);
 }
 
+/// The first leader serves reads while it waits for the third founder, and has agreed on nothing yet.
+#[tokio::test(start_paused = true)]
+async fn new_cluster_never_refuses_a_session_as_not_managed() {
+    let mut three = Three::default();
+    for id in [1, 2] {
+        let node = three.builder(id).await.managed(first()).start().await.unwrap();
+        three.site.nodes.insert(id, node);
+    }
+    let open = async |id| {
+        let node = three.node(id);
+        node.subscribe().wait_for(|it| it.leader.is_some()).await.unwrap();
+        assert_eq!(node.history_now().id, None);
+        node.open_session_within("web", LONG).await
+    };
+    let (one, other) = tokio::join!(open(1), open(2));
+    assert_ne!(one.unwrap(), other.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_cluster_with_a_founder_of_an_earlier_release_is_not_managed() {
+    let mut three = Three::default();
+    three.site.earlier_release = vec![3];
+    three.restart_with(3, |it| it.state_machine(InMemory(First(0)))).await;
+    for id in [1, 2] {
+        three.restart(id, first()).await;
+    }
+    for id in [1, 2] {
+        assert_eq!(three.node(id).open_session("web").await, Err(CommandError::NotManaged), "{id}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn cluster_of_an_earlier_release_adopts_it_node_by_node() {
     let (mut three, bare) =

@@ -23,6 +23,7 @@ impl Driver {
         status.stalls_while_leaving =
             self.health.own == Health::Leaving && self.is_machine_stalled();
         status.is_storage_stalled |= self.is_own_write_stalled();
+        status.may_be_managed = self.life.may_be_managed(&self.core);
         status.is_withdrawn = self.is_withdrawn();
         status.stalled_commit = self.health.stalled_commit(&self.core, now);
         status.without_wiped(|it| self.life.knows_as_wiped(it))

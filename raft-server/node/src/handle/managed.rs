@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{LogId, Refusal, RoleKind};
+use raft_core::{Refusal, RoleKind};
 use tokio::time::{sleep, timeout};
 
 use super::node_handle::NodeHandle;
@@ -315,18 +315,17 @@ impl NodeHandle {
         let view = self.view()?;
         if !view.state().has_begun {
             self.catch_up().await?;
-            let history = self.history_now();
-            if !view.state().has_begun {
-                let is_due = history.agreements.contains_key(AGREEMENT)
-                    || self.shared().applied.get() <= LogId::FIRST_STATE.index;
-                return Err(if is_due {
-                    ProposeError::from(Refusal::NotReady).into()
-                } else {
-                    CommandError::NotManaged
-                });
-            }
         }
-        Ok(view)
+        if view.state().has_begun {
+            return Ok(view);
+        }
+        // A first leader serves reads before its first agreement is committed, so catching up does not show that there is none.
+        self.status().await;
+        Err(if self.shared().status(|it| it.may_be_managed) {
+            ProposeError::from(Refusal::NotReady).into()
+        } else {
+            CommandError::NotManaged
+        })
     }
 
     /// The cluster may have switched without this node.

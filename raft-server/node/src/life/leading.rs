@@ -7,7 +7,7 @@ use raft_core::{MembershipChange, Node, NodeId, Record, RecordError, Term, Times
 
 use super::gate::{Gate, Knowledge, Peer};
 use super::introduction::hash;
-use super::own::{Own, has_no_commands};
+use super::own::Own;
 use crate::history::origin;
 use crate::history::record::{Agreement, History, Recorded};
 use crate::managed::view::{AGREEMENT, ManagedView};
@@ -57,8 +57,7 @@ pub(super) struct View<'a> {
 
 impl Leading {
     pub(super) fn begin(core: &Node, own: &Own, now: Timestamp) -> Self {
-        let is_explicit = own.is_strict && own.description.origin.is_some();
-        let is_opening = !own.description.is_bound && (is_explicit || has_no_commands(core));
+        let is_opening = own.is_new(core);
         // A first leader appends the pins of the founders with its first entry, so only committed ones show an earlier service.
         let has_served = !own.is_strict
             && own.committed.as_ref().is_some_and(|(version, _)| *version > core.log_base().index);
@@ -277,4 +276,12 @@ impl<'a> View<'a> {
         }
         Ok(record)
     }
+}
+
+/// Whether the log has an agreement on a managed state machine, or is about to get its first agreements.
+pub(super) fn may_be_managed(core: &Node, own: &Own, gate: &Gate) -> bool {
+    // A founder of an earlier release ends the opening without an agreement.
+    let is_earlier = |peer: &Peer| matches!(peer.knowledge, Knowledge::EarlierRelease);
+    let opens = own.is_strict || !gate.iter().any(is_earlier);
+    own.is_new(core) && opens || own.agreements.contains_key(AGREEMENT)
 }

@@ -10,7 +10,7 @@ use super::evidence::{Evidence, Verdict};
 use super::first_state::{Adoption, first_state_in};
 use super::gate::{Gate, Knowledge};
 use super::introduction::{Introduction, Occasion};
-use super::leading::{Duty, Leading, View};
+use super::leading::{Duty, Leading, View, may_be_managed};
 use super::options::LifeOptions;
 use super::own::{Known, Own, has_term};
 use super::porter::{Briefing, Porter};
@@ -292,6 +292,10 @@ impl Life {
 
     pub(crate) fn is_searching(&self) -> bool {
         self.search.deadline().is_some()
+    }
+
+    pub(crate) fn may_be_managed(&self, core: &Node) -> bool {
+        self.has_history && may_be_managed(core, &self.own, &self.gate)
     }
 
     /// Whether it leads, and accepts no command because the identity is not committed.

@@ -112,6 +112,12 @@ impl Own {
                 && committed != core.membership_at(core.commit_index()).map(|it| it.0)
     }
 
+    /// Whether the history gets its identity before its first command.
+    pub(super) fn is_new(&self, core: &Node) -> bool {
+        let is_explicit = self.is_strict && self.description.origin.is_some();
+        !self.description.is_bound && (is_explicit || has_no_commands(core))
+    }
+
     pub(super) fn id(&self) -> Option<u64> {
         self.description.history.as_ref().map(|history| history.id)
     }

@@ -184,8 +184,13 @@ async fn execute(world: &World, mut member: NodeHandle, key: u8, command: &Bytes
     let mut id = match idle {
         Some(id) => id,
         None => {
-            let session = timeout(time_max, member.open_session(OWNER)).await.ok()?.ok()?;
-            CommandId { owner: OWNER, session, serial: 0 }
+            let opened = timeout(time_max, member.open_session(OWNER)).await.ok()?;
+            // A witness has no state machine.
+            if opened == Err(CommandError::NotManaged) && !member.is_witness() {
+                let observed = format!("{:?} refuses one for good", member.identity());
+                world.shared.violate("managed members open sessions", &observed);
+            }
+            CommandId { owner: OWNER, session: opened.ok()?, serial: 0 }
         }
     };
     id.serial += 1;
