@@ -374,3 +374,10 @@ fn wrong_plan_is_refused_with_its_line() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+/// The successor stops between the delivery of its snapshot and its acknowledgement.
+#[test]
+fn repair_of_a_successor_that_stops_in_its_snapshot_gives_up_its_turn() {
+    let plan = WorldPlan::read(&mut &include_bytes!("silent_successor.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("repairs after a stalled one"), 1);
+}

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use raft_core::{MembershipChange, NodeId, Participation};
 use raft_server_node::{
-    HistoryId, NewCluster, NodeBuilder, ProblemKind, RepairObstacle, RepairState,
+    HistoryId, NewCluster, NodeBuilder, ProblemKind, RepairObstacle, RepairState, SnapshotOptions,
 };
+use raft_storage::MemSnapshotStore;
 use tokio::time::sleep;
 
 use super::site::{LONG, Site, voters};
@@ -151,6 +152,28 @@ async fn second_member_waits_for_its_turn_until_the_first_repair_stalls() {
     site.start(4, repairing).await;
     site.idle().await;
     assert_eq!((part_of(&site, 4, 1), obstacle(&site, 4)), (Some(Participation::Voter), None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn successor_that_restores_a_snapshot_for_long_has_not_stalled() {
+    let with_snapshots =
+        |node| repairing(node).snapshots(SnapshotOptions::new(MemSnapshotStore::new()));
+    let mut site = Site::default();
+    site.keeps_nothing_for_followers = true;
+    for id in 1..=3 {
+        let new = NewCluster::empty(voters(&[1, 2, 3]));
+        site.start(id, |node| with_snapshots(node).create_cluster(new)).await;
+    }
+    site.write(1, "first").await;
+    site.idle().await;
+    site.wipe(&[3]).await;
+    for node in site.nodes.values() {
+        node.compact().await.unwrap();
+    }
+    site.apply_time = 2 * VERY_LONG;
+    site.start(3, with_snapshots).await;
+    sleep(VERY_LONG).await;
+    assert_eq!((part_of(&site, 3, 1), obstacle(&site, 3)), (Some(Participation::Learner), None));
 }
 
 #[tokio::test(start_paused = true)]

@@ -90,6 +90,7 @@ enum Step {
 struct View<'a> {
     own: &'a Own,
     progress: BTreeMap<NodeId, ProgressStatus>,
+    commit: LogIndex,
     now: Timestamp,
     timeout: Duration,
     leads_since: Timestamp,
@@ -156,7 +157,8 @@ impl Repairs {
         if core.term_at(core.commit_index()) != Some(term) || own.in_force.0 > core.commit_index() {
             return None;
         }
-        let view = View { own, progress: core.status().progress, now, timeout, leads_since };
+        let (progress, commit) = (core.status().progress, core.commit_index());
+        let view = View { own, progress, commit, now, timeout, leads_since };
         let (node, step) = self.decide(&view).filter(|_| self.pending.is_none())?;
         self.queue(node, step, &view)
     }
@@ -197,7 +199,9 @@ impl Repairs {
 
     /// Finds the next step, and the members that are blocked.
     fn decide(&mut self, view: &View<'_>) -> Option<(NodeId, Step)> {
-        self.recorded.iter_mut().for_each(|(&node, watched)| watched.follow(node, view));
+        for (&node, watched) in &mut self.recorded {
+            watched.follow(node, self.heard_at.get(&node).copied(), view);
+        }
         let mut blocked = BTreeMap::new();
         let mut steps = Vec::new();
         for (&node, watched) in &self.recorded {
@@ -367,14 +371,17 @@ impl Repairs {
 }
 
 impl Watched {
-    fn follow(&mut self, node: NodeId, view: &View<'_>) {
+    fn follow(&mut self, node: NodeId, heard_at: Option<Timestamp>, view: &View<'_>) {
         let is_admitted = view.own.in_force.1.incarnation(node) == Some(self.repair.asker);
         let Some(progress) = view.progress.get(&node).filter(|_| is_admitted) else { return };
-        // The match index does not show how a snapshot advances.
+        // The match index shows neither how a snapshot advances, nor how the state machine restores it.
         let gets_snapshot = progress.snapshot.is_some_and(|it| {
             matches!(it.stage, SnapshotStage::Sending | SnapshotStage::Installing)
         });
-        if progress.match_index > self.match_index || gets_snapshot {
+        let has_log = progress.match_index >= view.commit;
+        // Both remain true if the successor stops.
+        let responds = heard_at.is_some_and(|at| view.now.since(at) < view.silence());
+        if progress.match_index > self.match_index || responds && (gets_snapshot || has_log) {
             (self.advanced_at, self.match_index) = (view.now, progress.match_index);
         }
     }

@@ -1,8 +1,8 @@
 //! Random runs whose seed draws the deployment too, and in which every fault and every order applies to each.
 //!
 //! A `plan` has a `setup` and steps of some `kinds`. `programs` run on the machines of its `state`, and write what they do
-//! into the `ledger` and the `facts`. `truth`, `progress`, `aftermath` and `disaster` have the rules. A plan may choose one of the
-//! other `runners` instead.
+//! into the `ledger` and the `facts`. `truth`, `progress`, `aftermath`, `disaster` and `stalled_repair` have the rules. A plan may
+//! choose one of the other `runners` instead.
 
 mod aftermath;
 mod checked;
@@ -26,6 +26,7 @@ mod run;
 mod runner;
 mod runners;
 mod setup;
+mod stalled_repair;
 mod stand_ins;
 mod state;
 mod statistics;

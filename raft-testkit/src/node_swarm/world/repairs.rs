@@ -143,6 +143,11 @@ impl Repairs {
     }
 }
 
+/// Whether the record has a repair of this member that has not ended.
+pub(super) fn is_under_repair(membership: &Membership, node: NodeId) -> bool {
+    recorded(membership, node).is_some_and(|it| it.stage != "done")
+}
+
 fn recorded(membership: &Membership, node: NodeId) -> Option<Recorded> {
     let record = membership.record()?;
     let [stage, _, asker, role, count] =

@@ -9,7 +9,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::plan::WorldPlan;
 use super::state::World;
 use super::statistics::WorldStatistics;
-use super::{aftermath, clients, disaster, faults, founding, managed, orders, progress, truth};
+use super::{
+    aftermath, clients, disaster, faults, founding, managed, orders, progress, stalled_repair,
+    truth,
+};
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
 
@@ -93,6 +96,7 @@ async fn carry_out(world: &Arc<World>, plan: &WorldPlan) {
     match aftermath::settle(world).await {
         Some(()) if plan.setup.is_mild => _ = aftermath::time_split(world).await,
         Some(()) if plan.setup.has_disaster => _ = disaster::strike(world).await,
+        Some(()) if plan.setup.repairs_itself => _ = stalled_repair::provoke(world).await,
         Some(()) | None => {}
     }
 }
