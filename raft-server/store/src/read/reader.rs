@@ -47,6 +47,12 @@ impl KvReader {
         self
     }
 
+    /// Makes counts read their keys. Otherwise their work depends on how far a background thread has got.
+    #[doc(hidden)]
+    pub fn ignore_counted_index(&self) {
+        self.database().tallies().ignore();
+    }
+
     /// Sets the place of this node among the members. They free space in turns, in that order.
     pub fn set_rank(&self, rank: u64) {
         self.rank.set(rank);

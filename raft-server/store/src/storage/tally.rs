@@ -9,7 +9,7 @@
 //! read their keys until then. Tallies share what has not changed. When they exceed their memory, old ones are
 //! thinned out, and counts at old revisions read more changes.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
@@ -127,6 +127,7 @@ fn groups_of(spans: &[(Bytes, Span)]) -> Vec<Group> {
 pub(crate) struct Tallies {
     sealed: RwLock<Vec<Arc<Tally>>>,
     keys_changed_at: AtomicU64,
+    is_ignored: AtomicBool,
 }
 
 impl Tallies {
@@ -144,7 +145,12 @@ impl Tallies {
     pub(crate) fn nearest(&self, revision: Revision) -> Option<Arc<Tally>> {
         let tallies = self.sealed.read().unwrap_or_else(PoisonError::into_inner);
         let place = tallies.partition_point(|tally| tally.revision < revision);
-        tallies.get(place).or_else(|| tallies.last()).cloned()
+        let nearest = tallies.get(place).or_else(|| tallies.last());
+        nearest.filter(|_| !self.is_ignored.load(Ordering::Relaxed)).cloned()
+    }
+
+    pub(crate) fn ignore(&self) {
+        self.is_ignored.store(true, Ordering::Relaxed);
     }
 
     /// Adds the newest tally, and removes those before `oldest`.

@@ -71,6 +71,8 @@ impl<'a> World<'a> {
     async fn new(scale: usize, meter: &'a Meter, cluster: Cluster) -> Self {
         // The first call waits for a leader and upgrades the store.
         cluster.client_with(9, &[NodeId(1)], Retry::WhenSafe).leases().await.unwrap();
+        let readers = cluster.nodes.ids().into_iter().filter_map(|it| cluster.nodes.reader(it));
+        readers.for_each(|it| it.ignore_counted_index());
         let node = cluster.follower();
         let services = cluster.at(node).await;
         let mut role = Role::default();
