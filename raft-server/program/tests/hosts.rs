@@ -227,6 +227,14 @@ async fn silent_host_is_decommissioned_only_on_request() {
 }
 
 #[tokio::test]
+async fn decommission_says_what_to_do_about_a_second_silent_host() {
+    let mut site = Site::new(3).await;
+    site.ports.truncate(1);
+    let refused = async || site.run(ADMIN, "decommission 2 --down").await.unwrap_err();
+    until(refused, |failure| failure.contains("start node 3, or unlist it")).await;
+}
+
+#[tokio::test]
 async fn client_without_the_right_to_administer_only_observes() {
     let site = Site::new(1).await;
     site.create(&[1], 0..1).await;

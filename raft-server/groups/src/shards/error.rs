@@ -62,7 +62,7 @@ pub enum ShardError {
     Unlike(GroupId),
     /// No leader has confirmed a shard with the first of these keys in time.
     #[error(
-        "no leader confirms the keys {0:?}: check that a shard has them, and that it has a quorum and is not frozen"
+        "no leader confirms the first of the keys {0:?}: check that a shard has it, and that it has a quorum and is not frozen"
     )]
     NoOwner(KeyRange),
     /// A shard that has not lost its quorum owns some of the keys that are to be recovered.

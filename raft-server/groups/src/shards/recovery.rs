@@ -36,6 +36,29 @@ const SURVEY_TIMEOUTS: u32 = 10;
 const EPOCH_DISTANCE: u64 = 1 << 20;
 
 /// Keys whose shards have lost their quorum for good, or that a new cluster does not have yet.
+///
+/// Hosts 4 and 5 are lost, and host 3 has the last member of a shard:
+///
+/// ```
+/// use raft_core::{GroupId, Membership, NodeId};
+/// use raft_server_groups::GroupHost;
+/// use raft_server_groups::shards::{LostRange, Shard, ShardBackup, ShardError, Shards};
+/// # const TIME: std::time::Duration = std::time::Duration::from_secs(60);
+///
+/// /// At host 3. Copy the directory to the other founders afterwards.
+/// async fn salvage(host: &GroupHost, shards: &Shards, old: &Shard) -> Result<(), ShardError> {
+///     let lost = LostRange::confirm_stopped(old.keys.clone(), [4, 5].map(NodeId));
+///     shards.salvage(&lost, Some("salvaged".as_ref()), TIME).await?;
+///     Ok(host.destroy(old.group).await?)
+/// }
+///
+/// /// At hosts 1, 2 and 3.
+/// async fn restore(shards: &Shards, lost: &LostRange) -> Result<(), ShardError> {
+///     let founders = Membership::of_voters([1, 2, 3].map(NodeId));
+///     let backup = ShardBackup::open("salvaged")?;
+///     shards.restore(GroupId(100), founders, lost, &backup, TIME).await.map(drop)
+/// }
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LostRange {
     keys: KeyRange,

@@ -215,7 +215,14 @@ async fn decommission(args: DecommissionArgs) -> Result<Ended, VerbError> {
         return Err(Error::Invalid { reason }.into());
     }
     let outcomes = hosts.call_each(|node| node != host.node || !is_down, &call, wait).await;
-    conclude(&host, "decommissioned", outcomes)
+    let silent = hosts.addresses.iter().find(|(node, it)| **node != host.node && it.is_err());
+    conclude(&host, "decommissioned", outcomes).map_err(|error| match (error, silent) {
+        (VerbError::Other(text), Some((node, _))) => {
+            let advice = format!("start node {node}, or unlist it on every host if it is lost too");
+            VerbError::Other(format!("{text}\n{advice}").into())
+        }
+        (error, _) => error,
+    })
 }
 
 /// Succeeds only if each host that was asked has finished.
