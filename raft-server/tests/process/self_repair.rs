@@ -77,7 +77,8 @@ fn damage(path: &Path) {
     }
     let mut bytes = fs::read(path).unwrap();
     if let Some(last) = bytes.iter().rposition(|&it| it != 0) {
-        bytes[last / 2] ^= 1;
+        // One of the two may be in the padding after a batch, which nothing verifies.
+        bytes[last / 2..=last].iter_mut().step_by(8).take(2).for_each(|it| *it ^= 1);
     }
     fs::write(path, bytes).unwrap();
 }
