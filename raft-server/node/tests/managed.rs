@@ -603,3 +603,13 @@ async fn slow_leader_proposes_the_beginning_once() {
     };
     assert_eq!(last_index(LONG).await, last_index(Duration::ZERO).await);
 }
+
+/// A port keeps one such future for each command in flight, and its CPU time grows with their size.
+#[tokio::test(start_paused = true)]
+async fn future_of_a_command_has_no_room_for_its_rare_waits() {
+    let mut three = Three::default();
+    three.restart(1, first()).await;
+    let (node, command) = (three.node(1), Default::default());
+    let bytes = size_of_val(&node.execute_as(None, None, &command));
+    assert!(bytes <= 512, "{bytes} bytes");
+}

@@ -144,6 +144,23 @@ impl NodeHandle {
         id: Option<CommandId<'_>>,
         command: &Bytes,
     ) -> Result<AppliedCommand, CommandError> {
+        let view = self.view()?;
+        let is_plain = view.timekeeping().is_none() && view.state().has_begun;
+        let entry = match is_plain.then(|| view.entry(id, command)) {
+            Some(Ok(entry)) => entry,
+            // The future is large, and most commands wait for nothing before they are proposed.
+            Some(Err(_)) | None => Box::pin(self.awaited_entry((id, caller), command)).await?,
+        };
+        let applied = self.propose_entry(entry.clone()).await?;
+        Ok(AppliedCommand { output: self.output_of(&entry, applied.output.clone())?, ..applied })
+    }
+
+    /// The entry for a command, once this node has caught up as far as that needs.
+    async fn awaited_entry(
+        &self,
+        (id, caller): (Option<CommandId<'_>>, Option<&str>),
+        command: &Bytes,
+    ) -> Result<Bytes, CommandError> {
         let view = if id.is_some() { self.begun().await? } else { self.view()? };
         let mut entries = match self.entries(view, (id, caller), [command]).await {
             Err(CommandError::Undecodable(_)) => {
@@ -152,9 +169,7 @@ impl NodeHandle {
             }
             entries => entries?,
         };
-        let entry = entries.pop().expect("each command has an entry");
-        let applied = self.propose_entry(entry.clone()).await?;
-        Ok(AppliedCommand { output: self.output_of(&entry, applied.output.clone())?, ..applied })
+        Ok(entries.pop().expect("each command has an entry"))
     }
 
     /// From now on, this node refuses a command whose id has executed another command, with [`CommandError::IdReused`].

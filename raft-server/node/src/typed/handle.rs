@@ -202,7 +202,8 @@ impl<M: RequestTypes> TypedHandle<M> {
     ) -> Result<Bytes, ReadError> {
         let (node, time_max) = (&self.node, self.time_max);
         let answer = match &self.readers {
-            Some(readers) => readers.read(node, query, consistency, time_max).await?,
+            // The future is large, and its allocation is small beside the wake of a thread.
+            Some(readers) => Box::pin(readers.read(node, query, consistency, time_max)).await?,
             None => node.read_within(query, consistency, time_max).await?.output,
         };
         if let Some(view) = &node.shared().managed {

@@ -52,15 +52,16 @@ impl<M: RequestTypes> Application for Typed<M> {
 }
 
 impl<'a, M: RequestTypes> InFlight<'a, M> {
-    fn push(
+    /// It takes a closure: a future that is passed in would be stored twice in the one that awaits it.
+    fn push<F: Future<Output = Charged> + Send>(
         &mut self,
         (id, bytes, is_wait): (u64, usize, bool),
         space: Option<Share>,
-        result: impl Future<Output = Charged> + Send + 'a,
+        serve: impl FnOnce() -> F + Send + 'a,
     ) {
         let admin = &self.client.port.admin;
         self.requests.push(Box::pin(async move {
-            let (result, response) = match result.await {
+            let (result, response) = match serve().await {
                 Ok((result, charge)) => (result, (ResponseBody::Pong, charge)),
                 Err(failure) => (Bytes::new(), (failure.into_response(admin), None)),
             };
@@ -77,13 +78,16 @@ impl<M: RequestTypes> Requests for InFlight<'_, M> {
             Some((id, PositionedRequest::Wait { known, milliseconds, query })) => {
                 self.waits = (self.waits.0 + 1, self.waits.1 + bytes);
                 // A part of the frame would keep the whole buffer of the connection.
-                let wait = client.native_wait(Bytes::copy_from_slice(&query), known, milliseconds);
+                let query = Bytes::copy_from_slice(&query);
+                let wait = move || client.native_wait(query, known, milliseconds);
                 self.push((id, bytes, true), space, wait);
             }
-            Some((id, request)) => self.push((id, bytes, false), space, client.positioned(request)),
+            Some((id, request)) => {
+                self.push((id, bytes, false), space, || client.positioned(request))
+            }
             None => match AnyRequest::read(frame)? {
                 AnyRequest::Typed(id, request) => {
-                    self.push((id, bytes, false), space, client.typed(request));
+                    self.push((id, bytes, false), space, || client.typed(request));
                 }
                 AnyRequest::Native(request) => self.requests.push(Box::pin(async move {
                     let response = client.native(request.body).await;
