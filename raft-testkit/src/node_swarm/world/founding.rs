@@ -83,6 +83,9 @@ async fn found(world: &World, first: u64) {
     let witnesses = voters.clone().filter(|&node| world.setup.is_witness(node));
     let founders = witnesses.fold(Membership::of_voters(voters.clone()), Membership::with_witness);
     world.machines.ids().into_iter().for_each(|node| world.wipe(node));
+    if let Some(last) = voters.clone().next_back().filter(|_| world.setup.has_late_founder) {
+        world.keep_down(last, 4 * world.setup.election_timeout());
+    }
     voters.for_each(|node| world.installation(node, |it| it.founds = Some(founders.clone())));
     write_each_key(world).await;
 }

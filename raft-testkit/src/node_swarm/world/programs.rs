@@ -97,6 +97,7 @@ impl Program {
             }
         };
         let builder = match self.founders() {
+            Some(founders) if world.setup.has_late_founder => builder.bootstrap(founders),
             Some(founders) => builder.create_cluster(NewCluster::empty(founders)),
             None => builder,
         };

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::clients::{any_key, append_at_leader};
 use super::engines::KEYS;
 use super::faults::take;
+use super::kinds::Kind;
 use super::orders::replace;
 use super::plan::{Step, WorldPlan};
 use super::setup::Deployment;
@@ -46,7 +47,7 @@ pub(super) async fn check(world: &Arc<World>, plan: &WorldPlan, lasting: &[Step]
     world.count("healthy quorums");
     let outside = outside_of(world, &healthy);
     world.state().avoided = if plan.lets_others_rest { outside.clone() } else { Vec::new() };
-    let mut faults = freeze(world, outside.clone(), lasting, plan.has_bridge);
+    let mut faults = freeze(world, outside.clone(), lasting, plan);
     if world.setup.deployment == Deployment::Shards {
         faults.spawn(world.task(free_children(Arc::clone(world), outside.clone())));
     }
@@ -167,7 +168,7 @@ fn freeze(
     world: &Arc<World>,
     mut outside: Vec<NodeId>,
     lasting: &[Step],
-    has_bridge: bool,
+    plan: &WorldPlan,
 ) -> JoinSet<()> {
     for &node in &outside {
         world.machines.get(node).prolong_faults(FOR_GOOD);
@@ -178,19 +179,25 @@ fn freeze(
             world.keep_down(node, FOR_GOOD);
         }
     }
-    if has_bridge || world.shared.one_in(2) {
-        cut(world, &outside, has_bridge);
+    if plan.has_bridge || world.shared.one_in(2) {
+        cut(world, &outside, plan.has_bridge);
     }
     // Members come first.
     let groups = world.groups();
     outside.sort_by_key(|&node| !groups.iter().any(|(_, membership)| membership.is_voter(node)));
     let millis = u64::try_from(FOR_GOOD.as_millis()).unwrap_or(u64::MAX);
-    let steps = lasting.iter().zip(outside.into_iter().cycle());
-    steps
-        .map(|(step, node)| {
-            world.task(take(Arc::clone(world), Step { node, at_leader: false, millis, ..*step }))
-        })
-        .collect()
+    let (drains, mut faults) = (plan.steps.iter().any(|it| it.kind == Kind::Drain), JoinSet::new());
+    for (step, node) in lasting.iter().zip(outside.into_iter().cycle()) {
+        let step = Step { node, at_leader: false, millis, ..*step };
+        faults.spawn(world.task(take(Arc::clone(world), step)));
+        // An operator who drains hosts also drains the one that hangs. The hang must still be reported then.
+        let is_drained = drains && step.kind == Kind::HangMachine;
+        if let Some(host) = world.machines.host(node).filter(|_| is_drained) {
+            let time_max = world.setup.response_time_max();
+            faults.spawn(world.task(async move { drop(host.drain(time_max).await) }));
+        }
+    }
+    faults
 }
 
 /// Cuts about half of the links of these machines, or all to the others but those to one of them. So a leader among them may

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft_core::{
-    ApplyFailurePolicy, CommitNotification, FollowerProposals, FollowerReads, LeaseSettings,
-    NodeId, Prng, Settings,
+    ApplyFailurePolicy, CommitNotification, FirstElection, FollowerProposals, FollowerReads,
+    LeaseSettings, NodeId, Prng, Settings,
 };
 use raft_server_groups::HostLimits;
 use raft_server_node::Node;
@@ -96,6 +96,9 @@ pub(super) struct Setup {
     /// Whether single nodes have self-repair.
     #[serde(default)]
     pub(super) repairs_itself: bool,
+    /// Whether the last founder starts late. Single nodes then begin with `bootstrap`, and a majority elects without it.
+    #[serde(default)]
+    pub(super) has_late_founder: bool,
 }
 
 impl Deployment {
@@ -140,10 +143,18 @@ impl Setup {
             is_managed: false,
             has_disaster: deployment == Deployment::Shards,
             repairs_itself: false,
+            has_late_founder: false,
         };
         // Without a draw of its own, so that each seed keeps its faults.
         let is_third = setup.election_millis.is_multiple_of(3);
-        Self { is_managed: has_hosts && is_third, repairs_itself: !has_hosts && is_third, ..setup }
+        // Self-repair needs `create_cluster`, and so does a cluster that has to differ from an earlier one at once.
+        let may_bootstrap = !has_hosts && !is_third && !setup.has_earlier_cluster;
+        Self {
+            is_managed: has_hosts && is_third,
+            repairs_itself: !has_hosts && is_third,
+            has_late_founder: may_bootstrap && setup.election_millis.is_multiple_of(7),
+            ..setup
+        }
     }
 
     /// Three voters of shards with the default rules of elections.
@@ -165,6 +176,7 @@ impl Setup {
             is_quiet: false,
             is_managed: false,
             has_disaster: false,
+            has_late_founder: false,
             ..Self::draw(Deployment::Shards, prng)
         }
     }
@@ -244,6 +256,9 @@ impl Setup {
         settings.heartbeat_interval = self.election_timeout() / 5;
         (settings.pre_vote, settings.check_quorum) = (self.pre_vote, self.check_quorum);
         settings.lease = self.has_leases.then_some(LEASE);
+        if self.has_late_founder {
+            settings.first_election = FirstElection::Majority;
+        }
         if self.deployment != Deployment::Shards && prng.one_in(4) {
             settings.follower_proposals = FollowerProposals::Redirect;
             settings.follower_reads = FollowerReads::Redirect;
