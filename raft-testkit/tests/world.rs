@@ -381,3 +381,10 @@ fn repair_of_a_successor_that_stops_in_its_snapshot_gives_up_its_turn() {
     let plan = WorldPlan::read(&mut &include_bytes!("silent_successor.plan")[..]).unwrap();
     assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("repairs after a stalled one"), 1);
 }
+
+/// The witness cannot bring it up to date, so the only other full member must not lose its disk.
+#[test]
+fn founder_that_no_leader_has_met_is_no_full_copy() {
+    let plan = WorldPlan::read(&mut &include_bytes!("unmet_founder.plan")[..]).unwrap();
+    assert_eq!(WorldSwarm::carry_out(plan).unwrap().count("healthy quorums"), 1);
+}

@@ -129,6 +129,11 @@ impl Facts {
         let base =
             witnesses.filter_map(|&it| Some(log_of(it)?.base)).min().unwrap_or(LogId::ORIGIN);
         let reaches = |it: &Member| it.stored >= base && it.stored.index >= base.index;
-        membership.full_voters().filter(|&it| counts(it) && log_of(it).is_none_or(reaches)).count()
+        // A founder that no leader has met has only the first entry, and a witness may begin after the second.
+        let is_unmet = |node| membership.incarnation(node).is_none();
+        let continues = |node| {
+            log_of(node).is_none_or(reaches) && (base <= LogId::FIRST_STATE || !is_unmet(node))
+        };
+        membership.full_voters().filter(|&it| counts(it) && continues(it)).count()
     }
 }
