@@ -82,6 +82,11 @@ impl<V: Recorded> Recorded for NodeMap<V> {
     fn take(from: &mut Decoder<'_>) -> Result<Self, Malformed> {
         Vec::<(NodeId, V)>::take(from).map(Self::from_iter)
     }
+
+    #[inline]
+    fn visit_lists(&self, visit: &mut impl FnMut(*const u8)) {
+        self.pairs.visit_lists(visit);
+    }
 }
 
 #[cfg(test)]

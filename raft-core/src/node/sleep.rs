@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 
 use super::Node;
 use crate::membership::Membership;
+use crate::recorded::Recorded;
 use crate::role::Role;
 use crate::types::{NodeId, Timestamp};
 
@@ -118,6 +119,16 @@ impl Node {
     /// Frees the room of its queues that they do not use now. Its state does not change.
     pub fn shrink_to_fit(&mut self) {
         self.state.outbox.shrink_to_fit();
+    }
+
+    /// Passes the address of each list that the node points to, without reading any. A host of thousands of nodes
+    /// prefetches them before a step. Which lists there are is no promise.
+    #[inline]
+    pub fn visit_lists(&self, mut visit: impl FnMut(*const u8)) {
+        self.state.visit_lists(&mut visit);
+        if let Role::Leader(leader) = &self.role {
+            leader.visit_lists(&mut visit);
+        }
     }
 
     /// Frees the memory of all durable entries. They are fetched from the log store if they are needed again.

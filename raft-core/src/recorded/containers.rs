@@ -61,7 +61,7 @@ macro_rules! recorded_pointers {
 }
 
 macro_rules! recorded_lists {
-    ($($name:ident),*) => {$(
+    ($($name:ident: $first:expr),*) => {$(
         impl<T: Recorded> Recorded for $name<T> {
             fn put(&self, to: &mut Encoder) {
                 to.number(self.len() as u64);
@@ -71,12 +71,20 @@ macro_rules! recorded_lists {
             fn take(from: &mut Decoder<'_>) -> Result<Self, Malformed> {
                 (0..from.count()?).map(|_| T::take(from)).collect()
             }
+
+            #[inline]
+            fn visit_lists(&self, visit: &mut impl FnMut(*const u8)) {
+                if self.capacity() > 0 {
+                    let first: fn(&Self) -> *const T = $first;
+                    visit(first(self).cast());
+                }
+            }
         }
     )*};
 }
 
 recorded_pointers!(Arc, Box);
-recorded_lists!(Vec, VecDeque);
+recorded_lists!(Vec: Self::as_ptr, VecDeque: |list| list.as_slices().0.as_ptr());
 
 impl<K: Recorded + Ord, V: Recorded> Recorded for BTreeMap<K, V> {
     fn put(&self, to: &mut Encoder) {

@@ -9,6 +9,10 @@ pub(crate) trait Recorded: Sized {
     fn put(&self, to: &mut Encoder);
 
     fn take(from: &mut Decoder<'_>) -> Result<Self, Malformed>;
+
+    /// Passes the address of each list that the value points to. It is here because the macros know all fields.
+    #[inline]
+    fn visit_lists(&self, _visit: &mut impl FnMut(*const u8)) {}
 }
 
 /// Records all fields of a struct, or all variants of an enum with their fields. A list that lacks one does not compile.
@@ -26,6 +30,11 @@ macro_rules! recorded {
             fn take(from: &mut $crate::recorded::Decoder<'_>) -> Result<Self, $crate::recorded::Malformed> {
                 $($(#[$condition])? let $field = $crate::recorded::recorded!(@take from $($since $earlier)?);)*
                 Ok(Self { $($(#[$condition])? $field),* })
+            }
+
+            #[inline]
+            fn visit_lists(&self, visit: &mut impl FnMut(*const u8)) {
+                $($(#[$condition])? self.$field.visit_lists(visit);)*
             }
         }
     };
@@ -91,6 +100,10 @@ pub(crate) use {recorded, recorded_by_serde};
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::VecDeque;
+    use alloc::vec;
+    use alloc::vec::Vec;
+
     use super::*;
     use crate::recorded::StandIns;
 
@@ -108,6 +121,23 @@ mod tests {
 
     recorded!(Grown { first, added since 2 = first, last });
     recorded!(enum Kind { Old { added since 3 = false, kept } });
+
+    #[test]
+    fn only_lists_that_have_memory_are_visited() {
+        struct Lists {
+            unused: Vec<u64>,
+            number: u64,
+            list: Vec<u64>,
+            queue: VecDeque<u64>,
+        }
+        recorded!(Lists { unused, number, list, queue });
+
+        let mut lists = Lists { unused: vec![], number: 7, list: vec![1], queue: [2, 3].into() };
+        lists.queue.pop_front();
+        let mut visited = Vec::new();
+        lists.visit_lists(&mut |address| visited.push(address.cast()));
+        assert_eq!(visited, [&raw const lists.list[0], &raw const lists.queue[0]]);
+    }
 
     /// Digests of effects and checkpoints are compared in the format of their recording, so both directions count.
     #[test]

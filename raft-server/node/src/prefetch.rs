@@ -12,6 +12,12 @@ pub fn prefetch<T: ?Sized>(value: &T) {
     let start = std::ptr::from_ref(value).cast::<u8>();
     let bytes = start.addr() % CACHE_LINE_BYTES + size_of_val(value);
     for offset in (0..bytes).step_by(CACHE_LINE_BYTES) {
-        branches::prefetch_read_data::<u8, FIRST_LEVEL>(start.wrapping_add(offset));
+        prefetch_line(start.wrapping_add(offset));
     }
+}
+
+/// Begins to load the cache line at this address.
+#[inline]
+pub(crate) fn prefetch_line(address: *const u8) {
+    branches::prefetch_read_data::<u8, FIRST_LEVEL>(address);
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use raft_core::{RequestId, Timestamp};
 
+use crate::prefetch::prefetch;
+
 /// The requests of one step share their age, so that an age costs nothing for each request.
 const STEPS: u32 = 20;
 /// A command of this size may take longer by its time on a narrow link. Its caller would repeat it otherwise, and each
@@ -33,6 +35,12 @@ impl Ages {
     /// As [`new`](Self::new), with more time for large commands.
     pub(crate) fn extending_large(time_max: Duration) -> Self {
         Self { extends_large: true, ..Self::new(time_max) }
+    }
+
+    pub(super) fn prefetch(&self) {
+        if let Some(first) = self.steps.front() {
+            prefetch(first);
+        }
     }
 
     /// A request arrives.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_core::{Node, PackedNode, Timestamp};
 
-use crate::prefetch::prefetch;
+use crate::prefetch::{prefetch, prefetch_line};
 
 /// A group that is used again within this time gains nothing from being packed.
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -43,6 +43,10 @@ impl PackableCore {
 
     pub(super) fn prefetch(&self) {
         self.unpacked.get().into_iter().for_each(|core| prefetch(&**core));
+    }
+
+    pub(super) fn prefetch_lists(&self) {
+        self.unpacked.get().into_iter().for_each(|core| core.visit_lists(prefetch_line));
     }
 }
 

@@ -128,6 +128,7 @@ impl HostedDriver {
                 driver.shared.prefetch();
                 driver.counters.prefetch();
                 driver.threads.prefetch();
+                driver.requests.prefetch();
             }
             2 => {
                 self.taken.iter().for_each(|taken| taken.prefetch());
@@ -135,6 +136,7 @@ impl HostedDriver {
                 driver.shared.log_holds.prefetch();
                 driver.schedule.iter().for_each(|schedule| schedule.prefetch());
                 driver.life.prefetch();
+                driver.core.prefetch_lists();
             }
             _ => driver.life.prefetch_peers(),
         }

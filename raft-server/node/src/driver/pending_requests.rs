@@ -129,6 +129,10 @@ impl PendingRequests {
         RequestId(self.last)
     }
 
+    pub(crate) fn prefetch(&self) {
+        self.ages.prefetch();
+    }
+
     /// When the next requests have waited for too long.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
         if self.is_empty() { None } else { self.ages.deadline() }
