@@ -50,7 +50,14 @@ impl NodeHandle {
     /// # Panics
     /// Outside of a Tokio runtime with timers.
     pub async fn own_problems(&self) -> Vec<Problem> {
-        diagnosis::problems(self.shared(), &self.findings(&self.status().await))
+        self.problems_in(&self.status().await)
+    }
+
+    /// As [`own_problems`](Self::own_problems), for a caller that has just asked for the status.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems_in(&self, status: &NodeStatus) -> Vec<Problem> {
+        diagnosis::problems(self.shared(), &self.findings(status))
     }
 
     /// As [`own_problems`](Self::own_problems), with what the driver has found earlier in place of a request to it.

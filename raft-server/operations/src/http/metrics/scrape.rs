@@ -17,8 +17,8 @@ use crate::overview::{WriteMetrics, without_end};
 
 /// The page with the present values.
 pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
-    let (mut status, problems) = tokio::join!(watched.node.status(), watched.node.own_problems());
-    let peers = watched.peers();
+    let mut status = watched.node.status().await;
+    let (problems, peers) = (watched.node.problems_in(&status), watched.peers());
     status.counters.certificate_expiry = Some(unix_seconds(watched.about.first_expiry()));
     let scrape = Scrape {
         status,
