@@ -1,7 +1,10 @@
 //! A snapshot in a file of its own, outside of a store: a backup.
 
-use std::fs::{self, File};
+use std::error::Error;
+use std::fs::{self, DirEntry, File};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use raft_core::ports::{
     SnapshotError, SnapshotMetadata, SnapshotReader, SnapshotStore, SnapshotWriter,
@@ -11,10 +14,12 @@ use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, Memb
 use super::open::store_directory;
 use super::reader::FileSnapshotReader;
 use super::{FileKind, FileSnapshotStore, Pin, failed, file_name};
-use crate::data_directory::DirectoryLock;
+use crate::data_directory::{DirectoryError, DirectoryLock};
 
 /// Ends the name of the directory in which a file is written.
 const PARTIAL: &str = ".partial";
+/// A directory that was written to more recently may be in use: a share need not show the locks of other machines.
+const QUIET_TIME_MIN: Duration = Duration::from_secs(60);
 /// The owner of the store in which a file is written; no other program opens that store.
 const OWNER: Identity = Identity {
     cluster: ClusterId(0),
@@ -50,10 +55,10 @@ pub struct SnapshotFileWriter {
 
 impl SnapshotFileWriter {
     /// Begins a file. What an earlier writer of the same file has left is removed, and so is what killed writers have left
-    /// in the same directory.
+    /// in the same directory a minute or more ago.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// When the disk fails, or another writer of this file is running.
     pub fn create(
         target: impl AsRef<Path>,
         last: LogId,
@@ -63,18 +68,17 @@ impl SnapshotFileWriter {
         let mut partial = target.clone().into_os_string();
         partial.push(PARTIAL);
         let partial = PathBuf::from(partial);
-        match fs::remove_dir_all(&partial) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(failed("removing", &partial, error));
-            }
-            Ok(()) | Err(_) => {}
-        }
+        let failure = |error| SnapshotError::Io {
+            operation: format!("creating {}", partial.display()),
+            source: error,
+        };
+        remove_unless_locked(&partial).map_err(failure)?;
         remove_abandoned(directory_of(&target));
-        let mut file = Self { writer: None, store: None, last, partial, target };
-        let store = FileSnapshotStore::open(&file.partial, OWNER).map_err(|error| {
-            let operation = format!("creating {}", file.partial.display());
-            SnapshotError::Io { operation, source: Box::new(error) }
+        let store = FileSnapshotStore::open(&partial, OWNER).map_err(|error| {
+            let _ = remove_unless_locked(&partial);
+            failure(error.into())
         })?;
+        let mut file = Self { writer: None, store: None, last, partial, target };
         file.writer = Some(file.store.insert(store).create(last, membership)?);
         Ok(file)
     }
@@ -122,18 +126,44 @@ fn directory_of(file: &Path) -> &Path {
     file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
+/// Removes the directory of a writer, if there is one. A running writer would publish the draft of its successor.
+fn remove_unless_locked(partial: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let lock = match DirectoryLock::acquire(partial) {
+        Err(DirectoryError::Locked { .. }) => {
+            return Err(
+                "another backup is writing this file; wait for its end, or use another name".into(),
+            );
+        }
+        // Nobody runs in a directory that is missing, or that has no room for a lock.
+        lock => lock.ok(),
+    };
+    let removed = fs::remove_dir_all(partial);
+    drop(lock);
+    // NFS keeps a file while it is open.
+    match removed.or_else(|_| fs::remove_dir_all(partial)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 /// The name of a backup often has its index or its time, so no later writer would have the same one. A directory is removed
-/// only if a writer has made it and none has its lock. A failure leaves it, and must not prevent the new file.
+/// only if a writer has made it and has left it. A failure leaves it, and must not prevent the new file.
 fn remove_abandoned(directory: &Path) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         if entry.file_name().to_string_lossy().ends_with(PARTIAL)
             && entry.file_type().is_ok_and(|it| it.is_dir())
             && store_directory(&path).owner().is_ok_and(|owner| owner == Some(OWNER))
-            && let Ok(_lock) = DirectoryLock::acquire(&path)
-            && let Err(error) = fs::remove_dir_all(&path)
+            && is_quiet(&path)
+            && let Err(error) = remove_unless_locked(&path)
         {
             tracing::debug!(path = %path.display(), %error, "cannot remove a directory");
         }
     }
+}
+
+fn is_quiet(partial: &Path) -> bool {
+    let age =
+        |file: io::Result<DirEntry>| file.ok()?.metadata().ok()?.modified().ok()?.elapsed().ok();
+    fs::read_dir(partial).is_ok_and(|files| files.map(age).all(|age| age >= Some(QUIET_TIME_MIN)))
 }

@@ -1,7 +1,8 @@
 //! A snapshot in a file of its own.
 
-use std::fs;
+use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
+use std::time::UNIX_EPOCH;
 
 use raft_core::{LogId, LogIndex, Membership, NodeId, Term};
 use raft_storage::{SnapshotFileWriter, open_snapshot_file};
@@ -52,7 +53,7 @@ fn new_file_removes_only_what_killed_writers_have_left() {
         |name| SnapshotFileWriter::create(path(name), LAST, membership()).expect("creates");
     let running = create("running");
     // A copy has the files of a writer, and nobody has its lock.
-    for name in ["killed.partial", "renamed"] {
+    for name in ["killed.partial", "recent.partial", "renamed"] {
         fs::create_dir(path(name)).expect("creates");
         for file in path("running.partial").read_dir().expect("reads").flatten() {
             if file.path().is_file() {
@@ -61,11 +62,31 @@ fn new_file_removes_only_what_killed_writers_have_left() {
         }
     }
     fs::create_dir(path("foreign.partial")).expect("creates");
+    for name in ["killed.partial", "renamed", "running.partial"] {
+        for file in path(name).read_dir().expect("reads").flatten() {
+            File::open(file.path()).and_then(|it| it.set_modified(UNIX_EPOCH)).expect("ages");
+        }
+    }
 
     create("new").finish().expect("completes");
     running.finish().expect("completes");
     let entries = directory.path().read_dir().expect("reads").flatten();
     let mut names: Vec<_> = entries.map(|it| it.file_name()).collect();
     names.sort();
-    assert_eq!(names, ["foreign.partial", "new", "renamed", "running"]);
+    assert_eq!(names, ["foreign.partial", "new", "recent.partial", "renamed", "running"]);
+}
+
+/// Two backups of an idle cluster have the same name.
+#[test]
+fn second_writer_of_a_file_is_refused_and_leaves_the_first_alone() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let path = directory.path().join("backup");
+    let mut first = SnapshotFileWriter::create(&path, LAST, membership()).expect("creates");
+    first.write(b"first").expect("writes");
+
+    let error = SnapshotFileWriter::create(&path, LAST, membership()).expect_err("is refused");
+    assert!(error.to_string().contains("another backup is writing this file"), "{error}");
+    first.finish().expect("completes");
+    let mut reader = open_snapshot_file(&path).expect("opens");
+    assert_eq!(reader.read_to_end(5).expect("verifies"), b"first");
 }
