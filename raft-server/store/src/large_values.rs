@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
+use std::path::{Path, PathBuf};
 
 use raft_core::ports::StateMachine;
 use raft_server_fixtures::background::wait_until;
@@ -243,6 +244,24 @@ fn each_kind_of_backup_reports_the_damage_that_it_meets() {
         (back_up(&mut store), store.reader().damage().is_some_and(|it| it.contains("checksum")))
     });
     assert_eq!(outcomes, [(false, true); 3]);
+}
+
+/// Somebody who frees disk space may remove them, and a node that repairs itself would give up a whole store.
+#[test]
+fn lost_files_of_a_capture_are_no_damage_of_the_store() {
+    let mut store = with_values(3);
+    let mut captured = store.machine.capture().unwrap();
+    let entries = |path: &Path| path.read_dir().unwrap().map(|it| it.unwrap().path());
+    let is_capture =
+        |it: &PathBuf| it.file_name().unwrap().to_string_lossy().starts_with("capture-");
+    let capture = entries(store.reader().database().path().parent().unwrap()).find(is_capture);
+    let tables =
+        entries(&capture.unwrap()).filter(|it| it.extension().is_some_and(|it| it == "sst"));
+    tables.for_each(|table| std::fs::remove_file(table).unwrap());
+
+    let failure = captured.read_to_end(usize::MAX).unwrap_err();
+    assert!(failure.reason.contains("No such file"), "{failure}");
+    assert!(store.reader().damage().is_none(), "{failure}");
 }
 
 fn damage_a_value(store: &TestStore) {

@@ -275,8 +275,16 @@ fn open(directory: &OwnedDirectory, has_values: bool) -> Result<Db, ReadError> {
         options.set_block_based_table_factory(&table);
         ColumnFamilyDescriptor::new(name, options)
     });
-    Db::open_cf_descriptors_read_only(&options, directory.path(), families, false)
-        .map_err(|source| ReadError::io("opening a checkpoint", source))
+    Db::open_cf_descriptors_read_only(&options, directory.path(), families, false).map_err(
+        |source| {
+            let operation = "opening a checkpoint";
+            // RocksDB calls a missing file corruption. The database has links of its own, and has lost nothing.
+            if source.as_ref().contains("No such file or directory") {
+                return ReadError::Io { operation, source };
+            }
+            ReadError::io(operation, source)
+        },
+    )
 }
 
 /// The state record is of the captured entry, so all other records are.
