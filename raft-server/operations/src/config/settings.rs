@@ -139,7 +139,7 @@ settings! {
         /// Restart a node that stopped because it met a member of an earlier cluster, and keep the new cluster's data.
         /// The value is the history id from the node's error message.
         confirm_history: String, "RAFT_SERVER_CONFIRM_HISTORY", ClusterId, text("none"), "16 hexadecimal digits";
-        /// Keep a rollback possible after a rolling upgrade from release 0.1.2 or earlier. While any member has this
+        /// Keep a rollback possible after a rolling upgrade from a release without history ids. While any member has this
         /// set, the cluster does not record its history id, and so is not protected against a second cluster that is
         /// bootstrapped by accident. With a witness it changes nothing.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
