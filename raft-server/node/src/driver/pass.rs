@@ -128,7 +128,7 @@ impl HostedDriver {
                 driver.shared.prefetch();
                 driver.counters.prefetch();
                 driver.threads.prefetch();
-                driver.requests.prefetch();
+                driver.requests.ages.prefetch();
             }
             2 => {
                 self.taken.iter().for_each(|taken| taken.prefetch());

@@ -36,7 +36,7 @@ pub(crate) struct PendingRequests {
     bytes: u64,
     /// The last id that was used.
     last: u64,
-    ages: Ages,
+    pub(super) ages: Ages,
     /// Proposals with the time of their admission; empty between calls.
     ended: Vec<(Timestamp, ProposalSender, Result<AppliedCommand, ProposeError>)>,
     /// The time of the current cycle.
@@ -127,10 +127,6 @@ impl PendingRequests {
     pub(crate) const fn unused_id(&mut self) -> RequestId {
         self.last += 1;
         RequestId(self.last)
-    }
-
-    pub(crate) fn prefetch(&self) {
-        self.ages.prefetch();
     }
 
     /// When the next requests have waited for too long.
