@@ -96,34 +96,39 @@ impl DirectoryLock {
     /// [`DirectoryError::Locked`] if it is held, [`DirectoryError::Io`] if the file cannot be used.
     pub fn acquire(directory: &Path) -> Result<Self, DirectoryError> {
         let path = directory.join(LOCK_FILE);
-        let mut file = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .read(true)
-            .write(true)
-            .open(&path)
-            .map_err(io_error("open", &path))?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                let mut holder = String::new();
-                // Best effort: the holder may not have written its id yet.
-                let _ = Read::take(&file, 20).read_to_string(&mut holder);
-                return Err(DirectoryError::Locked { path, pid: holder.trim().parse().ok() });
-            }
-            Err(TryLockError::Error(source)) => return Err(io_error("lock", &path)(source)),
-        }
+        let mut lock = Self::of_file(&path, OpenOptions::new().create(true).truncate(false))?;
         let write_holder = |file: &mut File| {
             file.set_len(0)?;
             file.rewind()?;
             writeln!(file, "{}", std::process::id())
         };
-        match write_holder(&mut file) {
+        match write_holder(&mut lock.file) {
             // Only a message needs the id, and the store may be able to free space once it is open.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
             written => written.map_err(io_error("write", &path))?,
         }
-        Ok(Self { file })
+        Ok(lock)
+    }
+
+    /// Acquires the lock of a directory that anybody may have made. It creates and writes nothing: the directory or its
+    /// lock file may be a link.
+    pub(crate) fn acquire_without_writing(directory: &Path) -> Result<Self, DirectoryError> {
+        Self::of_file(&directory.join(LOCK_FILE), &mut OpenOptions::new())
+    }
+
+    fn of_file(path: &Path, options: &mut OpenOptions) -> Result<Self, DirectoryError> {
+        let file = options.read(true).write(true).open(path).map_err(io_error("open", path))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Self { file }),
+            Err(TryLockError::WouldBlock) => {
+                let mut holder = String::new();
+                // Best effort: the holder may not have written its id yet.
+                let _ = Read::take(&file, 20).read_to_string(&mut holder);
+                let pid = holder.trim().parse().ok();
+                Err(DirectoryError::Locked { path: path.to_owned(), pid })
+            }
+            Err(TryLockError::Error(source)) => Err(io_error("lock", path)(source)),
+        }
     }
 }
 

@@ -128,13 +128,18 @@ fn directory_of(file: &Path) -> &Path {
 
 /// Removes the directory of a writer, if there is one. A running writer would publish the draft of its successor.
 fn remove_unless_locked(partial: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let lock = match DirectoryLock::acquire(partial) {
+    // The first file of a writer is its lock. Until that exists, only a removal that fails on any file is safe.
+    match fs::remove_dir(partial) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {}
+        Ok(()) | Err(_) => return Ok(()),
+    }
+    let lock = match DirectoryLock::acquire_without_writing(partial) {
         Err(DirectoryError::Locked { .. }) => {
             return Err(
                 "another backup is writing this file; wait for its end, or use another name".into(),
             );
         }
-        // Nobody runs in a directory that is missing, or that has no room for a lock.
+        // Nobody runs in a directory that has other files and no lock.
         lock => lock.ok(),
     };
     let removed = fs::remove_dir_all(partial);

@@ -1,7 +1,7 @@
 //! A snapshot in a file of its own.
 
 use std::fs::{self, File};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::time::UNIX_EPOCH;
 
 use raft_core::{LogId, LogIndex, Membership, NodeId, Term};
@@ -89,4 +89,24 @@ fn second_writer_of_a_file_is_refused_and_leaves_the_first_alone() {
     first.finish().expect("completes");
     let mut reader = open_snapshot_file(&path).expect("opens");
     assert_eq!(reader.read_to_end(5).expect("verifies"), b"first");
+}
+
+/// Others may write to the directory of a backup, and the backup may be allowed to write where they are not.
+#[test]
+fn removal_of_a_leftover_writes_through_no_link() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let at = |name| directory.path().join(name);
+    for name in ["elsewhere", "second.partial"] {
+        fs::create_dir(at(name)).expect("creates");
+    }
+    fs::write(at("precious"), "kept").expect("writes");
+    symlink(at("elsewhere"), at("first.partial")).expect("links");
+    symlink(at("precious"), at("second.partial/LOCK")).expect("links");
+
+    for name in ["first", "second"] {
+        let writer = SnapshotFileWriter::create(at(name), LAST, membership()).expect("creates");
+        writer.finish().expect("completes");
+    }
+    let created = fs::read_dir(at("elsewhere")).expect("lists").count();
+    assert_eq!((created, &*fs::read_to_string(at("precious")).expect("reads")), (0, "kept"));
 }
