@@ -1,7 +1,8 @@
 //! A snapshot in a file of its own, outside of a store: a backup.
 
 use std::error::Error;
-use std::fs::{self, DirEntry, File};
+use std::fs::{self, DirBuilder, DirEntry, File};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,8 +15,11 @@ use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, Memb
 use super::open::store_directory;
 use super::reader::FileSnapshotReader;
 use super::{FileKind, FileSnapshotStore, Pin, failed, file_name};
-use crate::data_directory::{DirectoryError, DirectoryLock};
+use crate::data_directory::{self, DirectoryError, DirectoryLock};
 
+type BoxError = Box<dyn Error + Send + Sync>;
+
+const IN_USE: &str = "another backup is writing this file; wait for its end, or use another name";
 /// Ends the name of the directory in which a file is written.
 const PARTIAL: &str = ".partial";
 /// A directory that was written to more recently may be in use: a share need not show the locks of other machines.
@@ -50,6 +54,8 @@ pub struct SnapshotFileWriter {
     store: Option<FileSnapshotStore>,
     last: LogId,
     partial: PathBuf,
+    /// A file in the directory with a name that no other writer has.
+    mark: PathBuf,
     target: PathBuf,
 }
 
@@ -72,14 +78,16 @@ impl SnapshotFileWriter {
             operation: format!("creating {}", partial.display()),
             source: error,
         };
-        remove_unless_locked(&partial).map_err(failure)?;
         remove_abandoned(directory_of(&target));
-        let store = FileSnapshotStore::open(&partial, OWNER).map_err(|error| {
-            let _ = remove_unless_locked(&partial);
-            failure(error.into())
-        })?;
-        let mut file = Self { writer: None, store: None, last, partial, target };
-        file.writer = Some(file.store.insert(store).create(last, membership)?);
+        remove_unless_locked(&partial).map_err(failure)?;
+        create_anew(&partial).map_err(failure)?;
+        let mark = partial.join(format!("writer-{:016x}", RandomState::new().hash_one(())));
+        let mut file =
+            Self { writer: None, store: None, last, partial: partial.clone(), mark, target };
+        let store = FileSnapshotStore::open(&partial, OWNER).map_err(|e| failure(e.into()))?;
+        let store = file.store.insert(store);
+        File::create_new(&file.mark).map_err(|error| failure(error.into()))?;
+        file.writer = Some(store.create(last, membership)?);
         Ok(file)
     }
 
@@ -94,9 +102,10 @@ impl SnapshotFileWriter {
     /// Makes the file durable, and replaces an earlier one of its name.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// When the disk fails, or another writer has removed the directory.
     pub fn finish(mut self) -> Result<SnapshotMetadata, SnapshotError> {
         let metadata = self.writer.take().expect("it is taken once").finish()?;
+        self.check_mark()?;
         let complete = self.partial.join(file_name(self.last, FileKind::Complete));
         fs::rename(&complete, &self.target).map_err(|e| failed("renaming", &complete, e))?;
         let directory = directory_of(&self.target);
@@ -104,13 +113,26 @@ impl SnapshotFileWriter {
         sync().map_err(|error| failed("syncing the directory", directory, error))?;
         Ok(metadata)
     }
+
+    /// On a share that hides locks, another writer may have replaced the directory. Its draft has the name of ours.
+    fn check_mark(&self) -> Result<(), SnapshotError> {
+        let source = match self.mark.try_exists() {
+            Ok(true) => return Ok(()),
+            Ok(false) => "another backup has removed it; repeat this one under another name".into(),
+            Err(error) => error.into(),
+        };
+        Err(SnapshotError::Io {
+            operation: format!("finishing {}", self.partial.display()),
+            source,
+        })
+    }
 }
 
 impl Drop for SnapshotFileWriter {
     fn drop(&mut self) {
         (self.writer, self.store) = (None, None);
         // If this fails, the next writer removes it.
-        if let Err(error) = fs::remove_dir_all(&self.partial) {
+        if let Err(error) = remove_unless_locked(&self.partial) {
             tracing::debug!(path = %self.partial.display(), %error, "cannot remove a directory");
         }
     }
@@ -126,26 +148,36 @@ fn directory_of(file: &Path) -> &Path {
     file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
-/// Removes the directory of a writer, if there is one. A running writer would publish the draft of its successor.
-fn remove_unless_locked(partial: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
+/// Refuses a directory or a link that somebody has put there since the removal.
+fn create_anew(partial: &Path) -> Result<(), BoxError> {
+    data_directory::create(directory_of(partial))?;
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.create(partial).map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => IN_USE.into(),
+        _ => error.into(),
+    })
+}
+
+/// Removes the directory of a writer that has ended, if there is one.
+fn remove_unless_locked(partial: &Path) -> Result<(), BoxError> {
+    // NFS keeps the lock file while it is open. By the second attempt the directory may be that of a new writer.
+    lock_and_remove(partial).or_else(|_| lock_and_remove(partial))
+}
+
+fn lock_and_remove(partial: &Path) -> Result<(), BoxError> {
     // The first file of a writer is its lock. Until that exists, only a removal that fails on any file is safe.
     match fs::remove_dir(partial) {
         Err(error) if error.kind() != ErrorKind::NotFound => {}
         Ok(()) | Err(_) => return Ok(()),
     }
-    let lock = match DirectoryLock::acquire_without_writing(partial) {
-        Err(DirectoryError::Locked { .. }) => {
-            return Err(
-                "another backup is writing this file; wait for its end, or use another name".into(),
-            );
-        }
+    let _lock = match DirectoryLock::acquire_without_writing(partial) {
+        Err(DirectoryError::Locked { .. }) => return Err(IN_USE.into()),
         // Nobody runs in a directory that has other files and no lock.
         lock => lock.ok(),
     };
-    let removed = fs::remove_dir_all(partial);
-    drop(lock);
-    // NFS keeps a file while it is open.
-    match removed.or_else(|_| fs::remove_dir_all(partial)) {
+    match fs::remove_dir_all(partial) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
         Ok(()) | Err(_) => Ok(()),
     }
@@ -158,8 +190,8 @@ fn remove_abandoned(directory: &Path) {
         let path = entry.path();
         if entry.file_name().to_string_lossy().ends_with(PARTIAL)
             && entry.file_type().is_ok_and(|it| it.is_dir())
+            && has_only_quiet_files(&path)
             && store_directory(&path).owner().is_ok_and(|owner| owner == Some(OWNER))
-            && is_quiet(&path)
             && let Err(error) = remove_unless_locked(&path)
         {
             tracing::debug!(path = %path.display(), %error, "cannot remove a directory");
@@ -167,8 +199,24 @@ fn remove_abandoned(directory: &Path) {
     }
 }
 
-fn is_quiet(partial: &Path) -> bool {
-    let age =
-        |file: io::Result<DirEntry>| file.ok()?.metadata().ok()?.modified().ok()?.elapsed().ok();
+/// A writer makes no link and no pipe, and to read one might never end.
+fn has_only_quiet_files(partial: &Path) -> bool {
+    let age = |file: io::Result<DirEntry>| {
+        let metadata = file.ok()?.metadata().ok().filter(|it| it.is_file() || it.is_dir())?;
+        metadata.modified().ok()?.elapsed().ok()
+    };
     fs::read_dir(partial).is_ok_and(|files| files.map(age).all(|age| age >= Some(QUIET_TIME_MIN)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_that_appeared_after_the_removal_is_not_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let partial = directory.path().join("missing/backup.partial");
+        create_anew(&partial).unwrap();
+        assert_eq!(create_anew(&partial).unwrap_err().to_string(), IN_USE);
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 use raft_core::{LogId, LogIndex, Membership, NodeId, Term};
@@ -109,4 +110,33 @@ fn removal_of_a_leftover_writes_through_no_link() {
     }
     let created = fs::read_dir(at("elsewhere")).expect("lists").count();
     assert_eq!((created, &*fs::read_to_string(at("precious")).expect("reads")), (0, "kept"));
+}
+
+/// That is what a writer on another machine does if the share hides locks.
+#[test]
+fn writer_whose_directory_was_replaced_does_not_publish_the_draft_of_its_successor() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let path = directory.path().join("backup");
+    let first = SnapshotFileWriter::create(&path, LAST, membership()).expect("creates");
+    fs::remove_dir_all(directory.path().join("backup.partial")).expect("removes");
+    let mut second = SnapshotFileWriter::create(&path, LAST, membership()).expect("creates");
+    second.write(b"second").expect("writes");
+
+    let error = first.finish().expect_err("the draft is not its own");
+    assert!(error.to_string().contains("another backup has removed it"), "{error}");
+    assert!(!path.exists());
+}
+
+#[test]
+fn pipe_in_a_foreign_directory_holds_up_no_writer() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let pipe = directory.path().join("foreign.partial/IDENTITY");
+    fs::create_dir(directory.path().join("foreign.partial")).expect("creates");
+    for command in [&["mkfifo"][..], &["touch", "-t", "200001010000"]] {
+        let status = Command::new(command[0]).args(&command[1..]).arg(&pipe).status();
+        assert!(status.expect("runs").success());
+    }
+    let writer = SnapshotFileWriter::create(directory.path().join("backup"), LAST, membership());
+    writer.expect("creates").finish().expect("completes");
+    assert!(pipe.exists());
 }
