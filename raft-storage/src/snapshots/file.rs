@@ -154,10 +154,10 @@ fn create_anew(partial: &Path) -> Result<(), BoxError> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(partial).map_err(|error| match error.kind() {
-        ErrorKind::AlreadyExists => IN_USE.into(),
-        _ => error.into(),
-    })
+    match builder.create(partial) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(IN_USE.into()),
+        created => Ok(created?),
+    }
 }
 
 /// Removes the directory of a writer that has ended, if there is one.
