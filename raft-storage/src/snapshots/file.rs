@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs::{self, DirBuilder, DirEntry, File};
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ type BoxError = Box<dyn Error + Send + Sync>;
 const IN_USE: &str = "another backup is writing this file; wait for its end, or use another name";
 /// Ends the name of the directory in which a file is written.
 const PARTIAL: &str = ".partial";
+/// The levels of directories that a writer makes.
+const LEVELS: u32 = 2;
 /// A directory that was written to more recently may be in use: a share need not show the locks of other machines.
 const QUIET_TIME_MIN: Duration = Duration::from_secs(60);
 /// The owner of the store in which a file is written; no other program opens that store.
@@ -54,8 +56,9 @@ pub struct SnapshotFileWriter {
     store: Option<FileSnapshotStore>,
     last: LogId,
     partial: PathBuf,
-    /// A file in the directory with a name that no other writer has.
-    mark: PathBuf,
+    /// The directory of the draft, within `partial`. No other writer has its name: a writer that was paused, or a share that
+    /// hides locks, can put two writers into one `partial`, and their drafts have the same name.
+    own: PathBuf,
     target: PathBuf,
 }
 
@@ -81,13 +84,13 @@ impl SnapshotFileWriter {
         remove_abandoned(directory_of(&target));
         remove_unless_locked(&partial).map_err(failure)?;
         create_anew(&partial).map_err(failure)?;
-        let mark = partial.join(format!("writer-{:016x}", RandomState::new().hash_one(())));
+        let own = partial.join(format!("writer-{:016x}", RandomState::new().hash_one(())));
         let mut file =
-            Self { writer: None, store: None, last, partial: partial.clone(), mark, target };
-        let store = FileSnapshotStore::open(&partial, OWNER).map_err(|e| failure(e.into()))?;
-        let store = file.store.insert(store);
-        File::create_new(&file.mark).map_err(|error| failure(error.into()))?;
-        file.writer = Some(store.create(last, membership)?);
+            Self { writer: None, store: None, last, partial: partial.clone(), own, target };
+        let open =
+            |path: &Path| FileSnapshotStore::open(path, OWNER).map_err(|e| failure(e.into()));
+        file.store = Some(open(&partial)?);
+        file.writer = Some(open(&file.own)?.create(last, membership)?);
         Ok(file)
     }
 
@@ -104,9 +107,9 @@ impl SnapshotFileWriter {
     /// # Errors
     /// When the disk fails, or another writer has removed the directory.
     pub fn finish(mut self) -> Result<SnapshotMetadata, SnapshotError> {
+        self.check_own_directory()?;
         let metadata = self.writer.take().expect("it is taken once").finish()?;
-        self.check_mark()?;
-        let complete = self.partial.join(file_name(self.last, FileKind::Complete));
+        let complete = self.own.join(file_name(self.last, FileKind::Complete));
         fs::rename(&complete, &self.target).map_err(|e| failed("renaming", &complete, e))?;
         let directory = directory_of(&self.target);
         let sync = || File::open(directory)?.sync_all();
@@ -114,9 +117,9 @@ impl SnapshotFileWriter {
         Ok(metadata)
     }
 
-    /// On a share that hides locks, another writer may have replaced the directory. Its draft has the name of ours.
-    fn check_mark(&self) -> Result<(), SnapshotError> {
-        let source = match self.mark.try_exists() {
+    /// On a share that hides locks, another writer may have removed the directory.
+    fn check_own_directory(&self) -> Result<(), SnapshotError> {
+        let source = match self.own.try_exists() {
             Ok(true) => return Ok(()),
             Ok(false) => "another backup has removed it; repeat this one under another name".into(),
             Err(error) => error.into(),
@@ -151,6 +154,8 @@ fn directory_of(file: &Path) -> &Path {
 /// Refuses a directory or a link that somebody has put there since the removal.
 fn create_anew(partial: &Path) -> Result<(), BoxError> {
     data_directory::create(directory_of(partial))?;
+    // The last step syncs this directory, and must not be the first to find that it cannot be read.
+    File::open(directory_of(partial))?;
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -190,7 +195,7 @@ fn remove_abandoned(directory: &Path) {
         let path = entry.path();
         if entry.file_name().to_string_lossy().ends_with(PARTIAL)
             && entry.file_type().is_ok_and(|it| it.is_dir())
-            && has_only_quiet_files(&path)
+            && has_only_quiet_files(&path, LEVELS)
             && store_directory(&path).owner().is_ok_and(|owner| owner == Some(OWNER))
             && let Err(error) = remove_unless_locked(&path)
         {
@@ -200,12 +205,16 @@ fn remove_abandoned(directory: &Path) {
 }
 
 /// A writer makes no link and no pipe, and to read one might never end.
-fn has_only_quiet_files(partial: &Path) -> bool {
-    let age = |file: io::Result<DirEntry>| {
-        let metadata = file.ok()?.metadata().ok().filter(|it| it.is_file() || it.is_dir())?;
-        metadata.modified().ok()?.elapsed().ok()
+fn has_only_quiet_files(directory: &Path, levels: u32) -> bool {
+    let is_quiet = |file: DirEntry| {
+        let metadata = file.metadata().ok()?;
+        let is_old = metadata.modified().ok()?.elapsed().ok()? >= QUIET_TIME_MIN;
+        let may_descend = metadata.is_dir() && levels > 1;
+        let is_quiet_within = || may_descend && has_only_quiet_files(&file.path(), levels - 1);
+        Some(is_old && (metadata.is_file() || is_quiet_within()))
     };
-    fs::read_dir(partial).is_ok_and(|files| files.map(age).all(|age| age >= Some(QUIET_TIME_MIN)))
+    let files = fs::read_dir(directory);
+    files.is_ok_and(|mut files| files.all(|file| file.ok().and_then(is_quiet) == Some(true)))
 }
 
 #[cfg(test)]

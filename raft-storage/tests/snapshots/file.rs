@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
@@ -13,6 +14,16 @@ const LAST: LogId = LogId { term: Term(3), index: LogIndex(70) };
 
 fn membership() -> (LogIndex, Membership) {
     (LogIndex(9), Membership::of_voters([NodeId(1), NodeId(2)]))
+}
+
+/// The files and directories at all levels.
+fn all_within(directory: &Path) -> Vec<PathBuf> {
+    let paths = directory.read_dir().into_iter().flatten().map(|it| it.expect("reads").path());
+    paths.flat_map(|path| [all_within(&path), vec![path]].concat()).collect()
+}
+
+fn is_draft(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it == "draft")
 }
 
 #[test]
@@ -55,17 +66,15 @@ fn new_file_removes_only_what_killed_writers_have_left() {
     let running = create("running");
     // A copy has the files of a writer, and nobody has its lock.
     for name in ["killed.partial", "recent.partial", "renamed"] {
-        fs::create_dir(path(name)).expect("creates");
-        for file in path("running.partial").read_dir().expect("reads").flatten() {
-            if file.path().is_file() {
-                fs::copy(file.path(), path(name).join(file.file_name())).expect("copies");
-            }
-        }
+        let copy = Command::new("cp").arg("-R").args(["running.partial", name].map(path)).status();
+        assert!(copy.expect("runs").success());
     }
     fs::create_dir(path("foreign.partial")).expect("creates");
-    for name in ["killed.partial", "renamed", "running.partial"] {
-        for file in path(name).read_dir().expect("reads").flatten() {
-            File::open(file.path()).and_then(|it| it.set_modified(UNIX_EPOCH)).expect("ages");
+    for name in ["killed.partial", "recent.partial", "renamed", "running.partial"] {
+        // A writer changes nothing but its draft.
+        let is_written = |file: &PathBuf| name == "recent.partial" && is_draft(file);
+        for file in all_within(&path(name)).iter().filter(|file| !is_written(file)) {
+            File::open(file).and_then(|it| it.set_modified(UNIX_EPOCH)).expect("ages");
         }
     }
 
@@ -125,6 +134,25 @@ fn writer_whose_directory_was_replaced_does_not_publish_the_draft_of_its_success
     let error = first.finish().expect_err("the draft is not its own");
     assert!(error.to_string().contains("another backup has removed it"), "{error}");
     assert!(!path.exists());
+}
+
+/// A writer that was paused while it began can continue in the directory of its successor.
+#[test]
+fn writer_does_not_publish_what_another_writes_to_the_path_of_its_own_draft() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let path = directory.path().join("backup");
+    let paused = SnapshotFileWriter::create(&path, LAST, membership()).expect("creates");
+    let draft = all_within(directory.path()).into_iter().find(|it| is_draft(it)).expect("exists");
+    drop(paused);
+    let mut successor = SnapshotFileWriter::create(&path, LAST, membership()).expect("creates");
+    successor.write(b"whole").expect("writes");
+    fs::create_dir_all(draft.parent().expect("has one")).expect("creates");
+    fs::write(directory.path().join("other"), "half").expect("writes");
+    fs::rename(directory.path().join("other"), draft).expect("renames");
+
+    successor.finish().expect("completes");
+    let mut reader = open_snapshot_file(&path).expect("opens");
+    assert_eq!(reader.read_to_end(5).expect("verifies"), b"whole");
 }
 
 #[test]
