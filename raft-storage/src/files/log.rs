@@ -5,7 +5,7 @@ use std::iter;
 use std::sync::Arc;
 
 use raft_core::ports::StoreError;
-use raft_core::{BrokenMark, LogId, LogIndex, Membership, Persist};
+use raft_core::{BrokenMark, Entry, LogId, LogIndex, Membership, Persist};
 
 use super::batch::{BatchWriter, Head};
 use super::options::FileLogOptions;
@@ -13,6 +13,7 @@ use super::segment::{Segment, lacks_space};
 use super::shared::Shared;
 use crate::change::{BaseRecord, Change};
 use crate::outline::LogOutline;
+use crate::shared_log::entries_in;
 use crate::summary::LogSummary;
 
 /// A segment is full when it has less than this left, or than a quarter of a small one. A larger batch
@@ -155,8 +156,7 @@ impl Log {
         let batch = self.writer.encode(shared.mark, self.sequence, head, entries)?;
         let segment = self.segments.back().expect("a recovered log has a segment");
         let end = self.offset + batch.len_bytes;
-        let count = change.entries.len().max(1) as u64;
-        if batch.len_bytes >= LARGE_BATCH_BYTES.min(count * LARGE_ENTRY_BYTES) {
+        if is_large(shared, &change.entries, batch.len_bytes) {
             self.zeros_from = self.sequence + BATCHES_WITHOUT_ZEROS;
         }
         batch.write(segment, self.offset)?;
@@ -261,4 +261,17 @@ impl Log {
         let _space = shared.removals.before_removal(&paths);
         self.unused.drain(surplus).for_each(Segment::remove);
     }
+}
+
+/// Whether a batch of these entries is large. An entry of a host's log is a record, which holds all that one group has appended:
+/// many small commands must not count as a large one, or each sync of a busy group would also write the size of the file.
+fn is_large(shared: &Shared, entries: &[&Entry], batch_bytes: u64) -> bool {
+    let count_max = batch_bytes / LARGE_ENTRY_BYTES;
+    let count = |entry: &&Entry| {
+        let of_group = shared.is_of_host.then(|| entries_in(entry, count_max + 1)).flatten();
+        of_group.unwrap_or(1).max(1)
+    };
+    let has_few_entries = || entries.iter().map(count).sum::<u64>() <= count_max;
+    batch_bytes >= LARGE_BATCH_BYTES
+        || (entries.len().max(1) as u64 <= count_max && has_few_entries())
 }

@@ -44,6 +44,6 @@ pub use log::{SharedLog, SharedLogUsage};
 pub use options::SharedLogOptions;
 pub use record::change_in;
 #[cfg(unix)]
-pub(crate) use {batch::TERM, record::push_substitute};
+pub(crate) use {batch::TERM, record::entries_in, record::push_substitute};
 
 pub use crate::host_group::HOST_GROUP;

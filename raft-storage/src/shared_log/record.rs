@@ -130,6 +130,20 @@ pub(crate) fn push_substitute(bytes: &mut Vec<u8>, record: &[u8]) -> Option<()> 
     Some(())
 }
 
+/// Counts the entries of a group that a record contains, up to `count_max`. `None` if this is no record.
+#[cfg_attr(not(unix), expect(dead_code, reason = "only the log in files counts them"))]
+pub(crate) fn entries_in(record: &Entry, count_max: u64) -> Option<u64> {
+    let Payload::Command(bytes) = &record.payload else { return None };
+    let (_, mut rest) =
+        postcard::take_from_bytes::<Head<'_>>(bytes.strip_prefix(&[FORMAT])?).ok()?;
+    let mut count = 0;
+    while !rest.is_empty() && count < count_max {
+        take_entry(&mut rest)?;
+        count += 1;
+    }
+    Some(count)
+}
+
 impl Record {
     /// Decodes an entry of the store.
     pub(super) fn decode(record: &Entry) -> Result<Self, StoreError> {
@@ -247,20 +261,26 @@ fn decode_entries(first: Option<LogIndex>, record: &Bytes, mut rest: &[u8]) -> O
     let mut entries = Vec::new();
     while !rest.is_empty() {
         let index = LogIndex(first?.get().checked_add(entries.len() as u64)?);
-        let (term, head);
-        ((term, head), rest) = postcard::take_from_bytes::<(Term, PayloadHead<'_>)>(rest).ok()?;
+        let (term, head, command) = take_entry(&mut rest)?;
         let id = LogId::new(term, index);
         entries.push(match head {
             PayloadHead::Empty => Entry::empty(id),
-            PayloadHead::Command { bytes } => {
-                let command;
-                (command, rest) = rest.split_at_checked(usize::try_from(bytes).ok()?)?;
-                Entry::command(id, record.slice_ref(command))
-            }
+            PayloadHead::Command { .. } => Entry::command(id, record.slice_ref(command)),
             PayloadHead::Membership(membership) => Entry::membership(id, membership.into_owned()),
         });
     }
     (first.is_none() == entries.is_empty()).then_some(entries)
+}
+
+/// Removes the first entry from `rest`. The bytes are those of its command, if it has one.
+fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(Term, PayloadHead<'static>, &'a [u8])> {
+    let (term, head);
+    ((term, head), *rest) = postcard::take_from_bytes::<(Term, PayloadHead<'_>)>(rest).ok()?;
+    let bytes = match head {
+        PayloadHead::Command { bytes } => usize::try_from(bytes).ok()?,
+        PayloadHead::Empty | PayloadHead::Membership(_) => 0,
+    };
+    Some((term, head, rest.split_off(..bytes)?))
 }
 
 /// An error for a record that is not what was written.

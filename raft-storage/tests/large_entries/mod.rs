@@ -4,7 +4,8 @@ use std::path::Path;
 
 use allocation_counter::measure;
 use raft_core::ports::LogStore;
-use raft_core::{Entry, LogIndex, Persist};
+use raft_core::{Entry, GroupId, Identity, Incarnation, LogIndex, Persist};
+use raft_storage::shared_log::{HOST_GROUP, SharedLog, SharedLogOptions};
 use raft_storage::{FileLogOptions, FileLogStore};
 
 use crate::history::{append, found_in, id};
@@ -61,4 +62,26 @@ fn zeros_follow_only_a_series_of_small_batches() {
         let length = directory.path().join("segments/00000000").metadata().unwrap().len();
         assert_eq!(length > written, index >= 21 + 16, "batch {index}");
     }
+}
+
+/// Whether the log of a host has zeros behind 20 batches, in each of which one group appends commands of these sizes.
+fn host_writes_zeros(sizes: &[usize]) -> bool {
+    let (directory, group) = (directory_in_memory(), GroupId(1));
+    let identity = Identity { group: HOST_GROUP, ..IDENTITY };
+    let store = FileLogStore::open(directory.path(), identity, FileLogOptions::default()).unwrap();
+    let mut log = SharedLog::open(Box::new(store), SharedLogOptions::default()).unwrap();
+    log.create(group, Incarnation(1)).unwrap();
+    for first in (1..).step_by(sizes.len()).take(20) {
+        log.persist(group, &commands(first, sizes)[0]).unwrap();
+        log.sync().unwrap();
+    }
+    let segment = std::fs::read(directory.path().join("segments/00000000")).unwrap();
+    segment.ends_with(&[0; 4 << 10])
+}
+
+/// Without zeros each sync also writes the size of the file, which doubles the requests to the disk.
+#[test]
+fn many_small_commands_in_one_record_of_a_host_are_no_large_entry() {
+    assert!(host_writes_zeros(&[100; 200]));
+    assert!(!host_writes_zeros(&[20_000]));
 }
