@@ -91,6 +91,7 @@ impl SnapshotFileWriter {
             |path: &Path| FileSnapshotStore::open(path, OWNER).map_err(|e| failure(e.into()));
         file.store = Some(open(&partial)?);
         file.writer = Some(open(&file.own)?.create(last, membership)?);
+        file.check_directory("creating")?;
         Ok(file)
     }
 
@@ -107,7 +108,10 @@ impl SnapshotFileWriter {
     /// # Errors
     /// When the disk fails, or another writer has removed the directory.
     pub fn finish(mut self) -> Result<SnapshotMetadata, SnapshotError> {
-        self.check_own_directory()?;
+        self.publish().or_else(|error| self.check_directory("finishing").and(Err(error)))
+    }
+
+    fn publish(&mut self) -> Result<SnapshotMetadata, SnapshotError> {
         let metadata = self.writer.take().expect("it is taken once").finish()?;
         let complete = self.own.join(file_name(self.last, FileKind::Complete));
         fs::rename(&complete, &self.target).map_err(|e| failed("renaming", &complete, e))?;
@@ -117,17 +121,17 @@ impl SnapshotFileWriter {
         Ok(metadata)
     }
 
-    /// On a share that hides locks, another writer may have removed the directory.
-    fn check_own_directory(&self) -> Result<(), SnapshotError> {
-        let source = match self.own.try_exists() {
-            Ok(true) => return Ok(()),
-            Ok(false) => "another backup has removed it; repeat this one under another name".into(),
-            Err(error) => error.into(),
-        };
-        Err(SnapshotError::Io {
-            operation: format!("finishing {}", self.partial.display()),
-            source,
-        })
+    /// On a share that hides locks, another writer may have removed the directory. If this one has made it again for its
+    /// draft, it has no owner, and nobody would remove it after a kill.
+    fn check_directory(&self, action: &str) -> Result<(), SnapshotError> {
+        let has_no_owner = matches!(store_directory(&self.partial).owner(), Ok(None));
+        if has_no_owner || matches!(self.own.try_exists(), Ok(false)) {
+            return Err(SnapshotError::Io {
+                operation: format!("{action} {}", self.partial.display()),
+                source: "another backup has removed it; repeat this one under another name".into(),
+            });
+        }
+        Ok(())
     }
 }
 
@@ -153,9 +157,10 @@ fn directory_of(file: &Path) -> &Path {
 
 /// Refuses a directory or a link that somebody has put there since the removal.
 fn create_anew(partial: &Path) -> Result<(), BoxError> {
-    data_directory::create(directory_of(partial))?;
+    let directory = directory_of(partial);
+    data_directory::create(directory)?;
     // The last step syncs this directory, and must not be the first to find that it cannot be read.
-    File::open(directory_of(partial))?;
+    File::open(directory).map_err(data_directory::io_error("read the directory", directory))?;
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -227,5 +232,18 @@ mod tests {
         let partial = directory.path().join("missing/backup.partial");
         create_anew(&partial).unwrap();
         assert_eq!(create_anew(&partial).unwrap_err().to_string(), IN_USE);
+    }
+
+    #[test]
+    fn directory_that_was_made_again_for_the_draft_counts_as_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let membership = (LogIndex(1), Membership::of_voters([NodeId(1)]));
+        let last = LogId::new(raft_core::Term(1), LogIndex(1));
+        let file =
+            SnapshotFileWriter::create(directory.path().join("backup"), last, membership).unwrap();
+        fs::remove_dir_all(&file.partial).unwrap();
+        fs::create_dir_all(&file.own).unwrap();
+        let error = file.check_directory("creating").unwrap_err();
+        assert!(error.to_string().contains("another backup has removed it"), "{error}");
     }
 }
