@@ -16,13 +16,15 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, Setup};
 use super::figures::Figures;
 use super::traffic::{Traffic, key, put, repeat};
-use super::usage::Usage;
+use super::usage::{Usage, is_bound};
 use super::waiting::{until, until_with_pause};
 
 /// The time limit of a call, and of each wait for a state.
 const TIME_MAX: Duration = Duration::from_secs(30);
 /// The time limit of an orderly shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(60);
+/// The time limit of a start, which may recover a large store.
+const START_TIME_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Clients that connect at a time.
 const CONNECTING_MAX: usize = 32;
@@ -190,6 +192,11 @@ impl Testbed {
     /// Starts a node again, and waits until it has applied what was committed then.
     pub async fn restart(&mut self, node: u64) -> anyhow::Result<()> {
         self.cluster.start_with(node, false);
+        // A handshake that begins earlier is repeated after 150, 450 and 1,050 ms, and a restart would seem to take one of those.
+        let address = self.cluster.ports(node).client;
+        let listens = || ready(is_bound(address).map(|it| it.then_some(())).transpose());
+        let listened = until_with_pause(POLL_INTERVAL, START_TIME_MAX, listens).await;
+        listened.with_context(|| format!("node {node} does not listen{}", self.logs()))??;
         let target = self.status(self.leader().await?).await?.commit_index;
         for _ in 0..TIME_MAX.as_millis() / POLL_INTERVAL.as_millis() {
             if self.status(node).await.is_ok_and(|status| status.applied_index >= target) {

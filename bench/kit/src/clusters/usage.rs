@@ -2,21 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use procfs_core::net::UdpNetEntries;
 use procfs_core::process::{Io, Schedstat, Stat, Status};
 use procfs_core::{ExplicitSystemInfo, FromRead, FromReadSI, KernelStats};
 
 /// The unit of times in `/proc`, the same on every Linux.
 pub(super) const TICK: Duration = Duration::from_millis(10);
-/// Only counts of ticks are read, which depend on none of these.
+/// Of these only the byte order matters: times are read as counts of ticks.
 const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
     boot_time_secs: 0,
     ticks_per_second: 100,
     page_size: 4096,
-    is_little_endian: true,
+    is_little_endian: cfg!(target_endian = "little"),
 };
 
 /// What a process has used since its start.
@@ -162,4 +164,29 @@ pub(super) fn sent_packets() -> anyhow::Result<u64> {
 
 fn ticks(count: u64) -> Duration {
     TICK.mul_f64(count as f64)
+}
+
+/// Whether a process has a UDP socket at this IPv4 address.
+pub(super) fn is_bound(address: SocketAddr) -> anyhow::Result<bool> {
+    let sockets = UdpNetEntries::from_file("/proc/net/udp", &SYSTEM)?;
+    Ok(sockets.0.iter().any(|socket| socket.local_address == address))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+
+    use raft_server_client::loopback_ports::LoopbackPorts;
+
+    use super::*;
+
+    #[test]
+    fn reserved_port_is_bound_only_once_it_has_a_socket() {
+        let ports = LoopbackPorts::reserve(1, 0).unwrap();
+        let address = ports.udp().next().unwrap();
+        assert!(!is_bound(address).unwrap());
+        let _socket = UdpSocket::bind(address).unwrap();
+        // The list can skip a line while other sockets are closed.
+        assert!((0..100).any(|_| is_bound(address).unwrap()));
+    }
 }
