@@ -22,6 +22,7 @@ trades=()
 [ "$version" != 0.1.3 ] || trades=(
     --trade "1 MiB writes, each: written bytes=1.5" --trade "1 MiB writes: peak MiB=1.7"
     --trade "restart after 1 MiB writes: CPU ms=3" --trade "restart after 1 MiB writes: read MiB=9"
+    --trade "restart after 1 MiB writes: ms=5"
 )
 
 # Takes a package whose program has the same name. The build shares the dependencies in the target directory, and puts
