@@ -1,6 +1,7 @@
 //! Packs the core of an idle group, which saves a quarter of the group's memory.
 
 use std::cell::{Cell, OnceCell};
+use std::mem::{replace, take};
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::prefetch::{prefetch, prefetch_line};
 
 /// A group that is used again within this time gains nothing from being packed.
 const IDLE_TIME: Duration = Duration::from_secs(5);
-/// A group has a few such uses when it starts or elects a leader. With more it is in use.
+/// A group has a few such uses when it starts. With more it is in use.
 const EARLY_USES_MAX: u8 = 8;
 
 /// A core that unpacks itself when it is used, so no caller knows whether it was packed.
@@ -20,12 +21,15 @@ pub(super) struct PackableCore {
     packed: Cell<Option<PackedNode>>,
 }
 
-/// Decides when the core of an idle group is packed: at once, unless that has been in vain.
+/// Decides when the core of an idle group is packed: at once, unless that has been in vain or the group was woken.
 #[derive(Debug, Default)]
 pub(super) struct Packing {
     last_cycle: Timestamp,
     /// How often the core was packed since the group was last idle for [`IDLE_TIME`].
     times: u8,
+    /// Whether the group has been idle for [`IDLE_TIME`], and has not been awake since.
+    has_rested: bool,
+    was_idle: bool,
 }
 
 impl PackableCore {
@@ -70,10 +74,16 @@ impl DerefMut for PackableCore {
 impl Packing {
     /// A cycle ends. Returns after which time the core is packed, unless another cycle comes before.
     pub(super) fn on_cycle(&mut self, now: Timestamp, is_idle: bool) -> Option<Duration> {
-        if now.since(std::mem::replace(&mut self.last_cycle, now)) >= IDLE_TIME {
+        let was_idle = replace(&mut self.was_idle, is_idle);
+        if now.since(replace(&mut self.last_cycle, now)) >= IDLE_TIME {
             self.times = 0;
+            self.has_rested |= was_idle;
         }
         if !is_idle {
+            // A lost host wakes thousands of groups, and to pack each after its election would delay those of the others.
+            if take(&mut self.has_rested) {
+                self.times = EARLY_USES_MAX;
+            }
             None
         } else if self.times < EARLY_USES_MAX {
             self.times += 1;
@@ -103,5 +113,21 @@ mod tests {
             assert_eq!(wait_after(IDLE_TIME / 2, true), Some(IDLE_TIME));
         }
         assert_eq!(wait_after(IDLE_TIME, true), Some(Duration::ZERO));
+    }
+
+    #[test]
+    fn group_that_wakes_after_a_rest_is_not_packed_at_once() {
+        let (mut packing, mut now) = (Packing::default(), Timestamp(0));
+        let mut wait_after = |pause, is_idle| {
+            now = now.after(pause);
+            packing.on_cycle(now, is_idle)
+        };
+        // At a start it may wait long for its election, which is no rest.
+        assert_eq!(wait_after(IDLE_TIME, false), None);
+        assert_eq!(wait_after(Duration::ZERO, true), Some(Duration::ZERO));
+        // A use that does not wake it.
+        assert_eq!(wait_after(IDLE_TIME, true), Some(Duration::ZERO));
+        assert_eq!(wait_after(Duration::ZERO, false), None);
+        assert_eq!(wait_after(Duration::ZERO, true), Some(IDLE_TIME));
     }
 }
