@@ -12,6 +12,8 @@ use crate::options::Options;
 
 /// The time in which hosts connect to each other, or end the work that they have.
 const REST: Duration = Duration::from_secs(1);
+/// The core of a group that was in use is packed after 5 idle seconds.
+const PACKING_TIME: Duration = Duration::from_secs(6);
 
 pub(super) fn footprints_without_groups(cluster: &Cluster<'_>) -> anyhow::Result<Vec<Footprint>> {
     thread::sleep(REST);
@@ -92,6 +94,7 @@ pub(super) fn memory_kib(
     without_groups: &[Footprint],
 ) -> anyhow::Result<f64> {
     cluster.settle(REST)?;
+    thread::sleep(PACKING_TIME.saturating_sub(REST));
     let bytes = added(&cluster.footprints()?, without_groups, |host| host.resident_bytes);
     Ok(bytes / 1024.0 / cluster.groups as f64)
 }

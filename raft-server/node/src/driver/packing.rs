@@ -75,9 +75,10 @@ impl Packing {
     /// A cycle ends. Returns after which time the core is packed, unless another cycle comes before.
     pub(super) fn on_cycle(&mut self, now: Timestamp, is_idle: bool) -> Option<Duration> {
         let was_idle = replace(&mut self.was_idle, is_idle);
-        if now.since(replace(&mut self.last_cycle, now)) >= IDLE_TIME {
-            self.times = 0;
-            self.has_rested |= was_idle;
+        let pause = now.since(replace(&mut self.last_cycle, now));
+        // A group that waits for its turn to campaign has no cycles either.
+        if was_idle && pause >= IDLE_TIME {
+            (self.times, self.has_rested) = (0, true);
         }
         if !is_idle {
             // A lost host wakes thousands of groups, and to pack each after its election would delay those of the others.
@@ -129,5 +130,8 @@ mod tests {
         assert_eq!(wait_after(IDLE_TIME, true), Some(Duration::ZERO));
         assert_eq!(wait_after(Duration::ZERO, false), None);
         assert_eq!(wait_after(Duration::ZERO, true), Some(IDLE_TIME));
+        // It is woken again, and its election comes late.
+        assert_eq!(wait_after(IDLE_TIME, false), None);
+        assert_eq!(wait_after(IDLE_TIME, true), Some(IDLE_TIME));
     }
 }
