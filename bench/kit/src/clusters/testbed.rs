@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use raft_server_client::{Client, Retry};
 use raft_server_protocol::wire::{Role, StatusReport};
 use rustix::process::Signal;
@@ -23,8 +23,8 @@ use super::waiting::{until, until_with_pause};
 const TIME_MAX: Duration = Duration::from_secs(30);
 /// The time limit of an orderly shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(60);
-/// The time limit of a start, which may recover a large store.
-const START_TIME_MAX: Duration = Duration::from_secs(120);
+/// The time limit of a start, which may recover a large store. A node that ends meanwhile is noticed at once.
+const START_TIME_MAX: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Clients that connect at a time.
 const CONNECTING_MAX: usize = 32;
@@ -193,10 +193,8 @@ impl Testbed {
     pub async fn restart(&mut self, node: u64) -> anyhow::Result<()> {
         self.cluster.start_with(node, false);
         // A handshake that begins earlier is repeated after 150, 450 and 1,050 ms, and a restart would seem to take one of those.
-        let address = self.cluster.ports(node).client;
-        let listens = || ready(is_bound(address).map(|it| it.then_some(())).transpose());
-        let listened = until_with_pause(POLL_INTERVAL, START_TIME_MAX, listens).await;
-        listened.with_context(|| format!("node {node} does not listen{}", self.logs()))??;
+        let listened = until_listening(&mut self.cluster, node).await;
+        listened.with_context(|| format!("node {node} does not start{}", self.logs()))?;
         let target = self.status(self.leader().await?).await?.commit_index;
         for _ in 0..TIME_MAX.as_millis() / POLL_INTERVAL.as_millis() {
             if self.status(node).await.is_ok_and(|status| status.applied_index >= target) {
@@ -234,6 +232,18 @@ impl Testbed {
     }
 }
 
+async fn until_listening(cluster: &mut Cluster, node: u64) -> anyhow::Result<()> {
+    let address = cluster.ports(node).client;
+    let outcome = || {
+        ready(match cluster.wait(node, Duration::ZERO) {
+            Some(status) => Some(Err(anyhow!("it has ended with {status}"))),
+            None => is_bound(address).map(|is_bound| is_bound.then_some(())).transpose(),
+        })
+    };
+    let outcome = until_with_pause(POLL_INTERVAL, START_TIME_MAX, outcome).await;
+    outcome.with_context(|| format!("it does not listen after {START_TIME_MAX:?}"))?
+}
+
 /// The bytes of all files below a directory. Files that are removed meanwhile do not count.
 fn bytes_below(directory: &Path) -> u64 {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -242,4 +252,20 @@ fn bytes_below(directory: &Path) -> u64 {
         found => found.map_or(0, |metadata| metadata.len()),
     };
     entries.map(bytes).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restart_reports_a_node_that_ends_instead_of_asking_it() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let error = runtime.block_on(async {
+            let cluster = Cluster::new(Setup::new("false".into())).unwrap();
+            let client = cluster.client_with(cluster.endpoints(), Retry::ExactlyOnce, TIME_MAX);
+            Testbed { cluster, client }.restart(1).await.unwrap_err()
+        });
+        assert_eq!(error.root_cause().to_string(), "it has ended with exit status: 1");
+    }
 }
