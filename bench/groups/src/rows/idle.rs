@@ -10,7 +10,7 @@ use bench_kit::{Footprint, row};
 use crate::cluster::{Cluster, elections_between};
 use crate::options::Options;
 
-/// The time in which hosts connect to each other, or end the work that they have.
+/// The time in which hosts connect to each other.
 const REST: Duration = Duration::from_secs(1);
 /// The core of a group that was in use is packed after 5 idle seconds.
 const PACKING_TIME: Duration = Duration::from_secs(6);
@@ -93,8 +93,7 @@ pub(super) fn memory_kib(
     cluster: &mut Cluster<'_>,
     without_groups: &[Footprint],
 ) -> anyhow::Result<f64> {
-    cluster.settle(REST)?;
-    thread::sleep(PACKING_TIME.saturating_sub(REST));
+    cluster.settle(PACKING_TIME)?;
     let bytes = added(&cluster.footprints()?, without_groups, |host| host.resident_bytes);
     Ok(bytes / 1024.0 / cluster.groups as f64)
 }

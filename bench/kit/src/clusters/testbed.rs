@@ -6,12 +6,12 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use raft_server_client::{Client, Retry};
 use raft_server_protocol::wire::{Role, StatusReport};
 use rustix::process::Signal;
 use serde::Serialize;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, Setup};
 use super::figures::Figures;
@@ -23,7 +23,7 @@ use super::waiting::{until, until_with_pause};
 const TIME_MAX: Duration = Duration::from_secs(30);
 /// The time limit of an orderly shutdown.
 const STOP_TIME_MAX: Duration = Duration::from_secs(60);
-/// The time limit of a start, which may recover a large store. A node that ends meanwhile is noticed at once.
+/// The time limit of a start, which may recover a large store.
 const START_TIME_MAX: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Clients that connect at a time.
@@ -192,17 +192,29 @@ impl Testbed {
     /// Starts a node again, and waits until it has applied what was committed then.
     pub async fn restart(&mut self, node: u64) -> anyhow::Result<()> {
         self.cluster.start_with(node, false);
+        let outcome = timeout(START_TIME_MAX, self.wait_for_recovery(node)).await;
+        let outcome = outcome.unwrap_or_else(|_| bail!("it is behind after {START_TIME_MAX:?}"));
+        outcome.with_context(|| format!("node {node} does not recover{}", self.logs()))
+    }
+
+    async fn wait_for_recovery(&mut self, node: u64) -> anyhow::Result<()> {
         // A handshake that begins earlier is repeated after 150, 450 and 1,050 ms, and a restart would seem to take one of those.
-        let listened = until_listening(&mut self.cluster, node).await;
-        listened.with_context(|| format!("node {node} does not start{}", self.logs()))?;
-        let target = self.status(self.leader().await?).await?.commit_index;
-        for _ in 0..TIME_MAX.as_millis() / POLL_INTERVAL.as_millis() {
-            if self.status(node).await.is_ok_and(|status| status.applied_index >= target) {
-                return Ok(());
-            }
-            sleep(POLL_INTERVAL).await;
+        while !is_bound(self.cluster.ports(node).client)? {
+            self.pause_while_running(node).await?;
         }
-        bail!("node {node} does not catch up{}", self.logs())
+        let target = self.status(self.leader().await?).await?.commit_index;
+        while !self.status(node).await.is_ok_and(|status| status.applied_index >= target) {
+            self.pause_while_running(node).await?;
+        }
+        Ok(())
+    }
+
+    async fn pause_while_running(&mut self, node: u64) -> anyhow::Result<()> {
+        sleep(POLL_INTERVAL).await;
+        match self.cluster.wait(node, Duration::ZERO) {
+            Some(status) => bail!("it has ended with {status}"),
+            None => Ok(()),
+        }
     }
 
     /// What each running node has used since its start.
@@ -230,18 +242,6 @@ impl Testbed {
         };
         self.cluster.ids().map(end).collect()
     }
-}
-
-async fn until_listening(cluster: &mut Cluster, node: u64) -> anyhow::Result<()> {
-    let address = cluster.ports(node).client;
-    let outcome = || {
-        ready(match cluster.wait(node, Duration::ZERO) {
-            Some(status) => Some(Err(anyhow!("it has ended with {status}"))),
-            None => is_bound(address).map(|is_bound| is_bound.then_some(())).transpose(),
-        })
-    };
-    let outcome = until_with_pause(POLL_INTERVAL, START_TIME_MAX, outcome).await;
-    outcome.with_context(|| format!("it does not listen after {START_TIME_MAX:?}"))?
 }
 
 /// The bytes of all files below a directory. Files that are removed meanwhile do not count.
