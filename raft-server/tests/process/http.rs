@@ -35,7 +35,7 @@ pub(crate) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
 }
 
 /// The body of a page in JSON; null while the node serves something else.
-pub(super) fn json_from(cluster: &Cluster, node: u64, path: &str) -> Value {
+pub(crate) fn json_from(cluster: &Cluster, node: u64, path: &str) -> Value {
     let page = get_from(cluster, node, path);
     let body = page.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     serde_json::from_str(body).unwrap_or_default()

@@ -11,19 +11,24 @@
 //!
 //! From 0.1.4 on, a recording also has a directory for each of [`requests`], [`service`], [`shards`] and [`witness`].
 //! `0.1.3-final` has these for release 0.1.3: the same functions have recorded them with its crates and its program.
+//! `0.1.4-final` is that of release 0.1.4, and the first with [`context`] and [`shard_sessions`]. Only it has
+//! [`without_identity`].
 //!
 //! [`upgraded`] has the recording of release 0.1.1, and [`final_code`] further data of release 0.1.2.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod context;
 mod files;
 mod final_code;
 mod library;
 mod machines;
 mod requests;
 mod service;
+mod shard_sessions;
 mod shards;
 mod upgraded;
+mod without_identity;
 mod witness;
 
 use std::collections::BTreeSet;
@@ -79,6 +84,8 @@ fn record_in(directory: &Path) {
     requests::record_in(&directory.join("requests"));
     service::record_in(&directory.join("service"));
     shards::record_in(&directory.join("shards"));
+    context::record_in(&directory.join("context"));
+    shard_sessions::record_in(&directory.join("shard-sessions"));
     witness::record_in(&directory.join("witness"));
 }
 

@@ -139,6 +139,13 @@ async fn assert_stages_continue(directory: &Path, service: Service<impl Versione
 
 /// Returns once the node serves.
 async fn start(site: &TempDir, service: Service<impl Versioned>) -> Running {
+    let running = launch(site, service).await;
+    read(&running.node).await;
+    running
+}
+
+/// Starts the only node of a service, with its data in `data` of this directory.
+pub(super) async fn launch(site: &TempDir, service: Service<impl Versioned>) -> Running {
     let (cluster, file) = (ClusterId(7), site.path().join("node.toml"));
     write_cluster(site, cluster, [NodeId(1)]).unwrap();
     let is_new = !site.path().join("data").exists();
@@ -146,7 +153,6 @@ async fn start(site: &TempDir, service: Service<impl Versioned>) -> Running {
     let config = config::load_for(ProgramKind::Typed, Default::default(), Some(&file)).unwrap().0;
     let running = service.start(config, Surroundings::default()).await.unwrap();
     running.node.campaign().await;
-    read(&running.node).await;
     running
 }
 
