@@ -37,8 +37,8 @@ COMMON_TARGETS := demo test check install build package book bench chaos accepta
 DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
 
 .DEFAULT_GOAL := help
-.PHONY: api api-lists python book deny advisories minimum-rust macos semver release-checks
-.PHONY: help prerequisites release-prerequisites build install demo test test-thorough check fmt clippy docs no-std features tidy compatibility packages git-dependencies
+.PHONY: api api-lists python book deny advisories minimum-rust macos release-checks
+.PHONY: help prerequisites release-prerequisites build install demo test test-thorough check fmt clippy docs no-std features tidy recordings packages git-dependencies
 .PHONY: guard bench bench-groups bench-service bench-peers etcd-sizes bench-core-peers bench-node-peers allocations endurance oversubscribed limits bounded-disk failover install-bench large crashloop swarm server-swarm coverage mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification etcd-specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-robustness etcd-suites etcd-live-move etcd-clients etcd-migration kubernetes on-kubernetes self-repair patroni alerts runbooks incidents witnesses narrow-link
 .PHONY: server release-server tuned benchmarks debug-build lint instructions outside acceptance package package-test ten-minutes dashboard-pictures upgrade-groups
@@ -101,7 +101,7 @@ test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word
 test-thorough: ## Run every test, with the seeds that `make test` leaves out
 	@THOROUGH=1 $(MAKE) --no-print-directory test
 
-check: fmt tidy lint clippy docs api-lists no-std features outside deny instructions ## Check format, lints, documentation, API lists, features, licences and the cost of a commit
+check: fmt tidy recordings lint clippy docs api-lists no-std features outside deny instructions ## Check format, lints, documentation, API lists, features, licences and the cost of a commit
 
 book: scenario-docs ## Build the manual as a searchable book, in book/ of the target directory
 	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && scripts/book.py "$$@"' \
@@ -143,10 +143,10 @@ no-std:
 features:
 	@scripts/features.sh
 
-compatibility: prerequisites ## Compile the programs of each release, or with ONLY=VERSION of one, with the crates as they are
-	@scripts/compatibility.sh "$(TARGET_DIR)" $(ONLY)
+recordings: ## Check that the data which releases have written is unchanged
+	@scripts/recordings.sh
 
-release-checks: minimum-rust macos semver advisories packages book upgrade-groups crashloop self-repair server-swarm fuzz
+release-checks: minimum-rust macos advisories packages book upgrade-groups crashloop self-repair server-swarm fuzz
 release-checks: test-thorough bounded-disk install-bench etcd-sizes large package-test ten-minutes etcd-specification
 release-checks: ## Run each check that is neither in .ci/run nor in acceptance; takes hours, and needs root
 
@@ -154,9 +154,6 @@ minimum-rust: prerequisites
 	@scripts/release_checks.sh "$(TARGET_DIR)" $@
 
 macos: prerequisites
-	@scripts/release_checks.sh "$(TARGET_DIR)" $@
-
-semver: prerequisites
 	@scripts/release_checks.sh "$(TARGET_DIR)" $@
 
 deny:
@@ -219,9 +216,9 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 	CRASH_LOOP_ROUNDS=$(ROUNDS) $(CARGO) test -p raft-server -p same-features --test main -- \
 		--nocapture --exact process::crash_loop::no_acknowledged_write_is_lost
 
-chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; EARLIER is the program to mix in instead of 0.1.3, or none
+chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw; RELEASED_PROGRAM is the last release's program, or none
 	$(CARGO) build --workspace --bin chaos
-	@scripts/chaos.sh "$(TARGET_DIR)" "$(SERVER)" "$(MINUTES)" "$(EARLIER)"
+	@scripts/chaos.sh "$(TARGET_DIR)" "$(SERVER)" "$(MINUTES)" "$(RELEASED_PROGRAM)"
 
 witnesses: server ## Measure a witness beside a store of 2 GiB, and judge each figure; takes BENCH_ARGS
 	$(CARGO) build --workspace --bin witnesses
@@ -278,8 +275,8 @@ patroni: server ## Run Patroni and PostgreSQL on three nodes; kill the leader, t
 alerts: server ## Provoke a fault for each alert rule, with Prometheus and six nodes; needs root
 	@scripts/operations/alerts.py "$(SERVER)"
 
-runbooks: server ## Carry out each runbook as it is written; needs root, and the program RELEASE_0_1_0
-	@scripts/operations/runbooks.py "$(SERVER)" "$(RELEASE_0_1_0)"
+runbooks: server ## Carry out each runbook as it is written; needs root, and the last release's program in RELEASED_PROGRAM
+	@scripts/operations/runbooks.py "$(SERVER)" "$(RELEASED_PROGRAM)"
 
 incidents: server ## Provoke four incidents on real nodes; check that their recordings name the causes; needs root
 	$(CARGO) build --workspace --bin raft-testkit

@@ -11,8 +11,7 @@
 #   TRIALS         the trials to run, by the names of their make targets; all by default
 #   RERUN          if 1, the results of these trials are forgotten first
 #   SERVER         the program of the trials; by default it is built
-#   RELEASE_0_1_0  the program of that release, for the runbooks; by default it is built
-#   RELEASE_0_1_3  the same for the nodes that chaos upgrades and rolls back
+#   RELEASED_PROGRAM  the program of the last release, from which chaos and the runbooks upgrade; by default it is built
 #   CI             if `true`, a skipped trial fails the run
 set -euo pipefail
 

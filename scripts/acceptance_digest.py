@@ -55,14 +55,15 @@ TRIALS = {
     "etcd-go": with_etcd("", "PARTS TESTS"),
     "etcd-robustness": with_etcd("", "TESTS"),
     "etcd-suites": with_etcd("scripts/etcd/suites*", "TESTS JOBS"),
-    "chaos": Inputs("raft-server bench", f"scripts/chaos.sh scripts/etcd/go {MANIFESTS}", "SERVER RELEASE_0_1_3 GO*"),
+    "chaos": Inputs("raft-server bench", f"scripts/chaos.sh scripts/releases.txt scripts/etcd/go {MANIFESTS}",
+                    "SERVER RELEASED_PROGRAM GO*"),
     "witnesses": Inputs("raft-server bench", MANIFESTS, "SERVER BENCH_ARGS"),
     "guard": Inputs("raft-server bench/peers bench/groups", "scripts/guard.sh scripts/releases.txt"),
     "narrow-link": Inputs("raft-server", "scripts/narrow_link.sh", "SERVER"),
     "swarm": Inputs("raft-testkit", MANIFESTS, "SEEDS"),
     "incidents": with_machines(f"scripts/operations/incidents.py {MANIFESTS}", packages="raft-testkit"),
-    "runbooks": with_machines("scripts/operations/runbooks.py docs/operating/runbooks.md docs/operating/upgrades.md",
-                              "RELEASE_0_1_0"),
+    "runbooks": with_machines("scripts/operations/runbooks.py docs/operating/runbooks.md docs/operating/upgrades.md "
+                              "scripts/releases.txt", "RELEASED_PROGRAM"),
     "alerts": with_machines("scripts/operations/alerts.py raft-server/monitoring"),
     # It runs tests of the testkit and of the server.
     "mutants-listed": Inputs("", f"raft-* scripts/same-features {MANIFESTS}", "CLIENT_* KV_*"),
@@ -82,7 +83,7 @@ PRIVATE_PATHS = (
     "scripts/operations/incidents.py", "scripts/operations/runbooks.py", "scripts/operations/alerts.py",
 )
 # The content of these programs counts, not their path.
-PROGRAM_VARIABLES = ("SERVER", "RELEASE_0_1_0", "RELEASE_0_1_3")
+PROGRAM_VARIABLES = ("SERVER", "RELEASED_PROGRAM")
 NOT_COMPILED = ("tests", "examples", "benches", "README.md")
 
 

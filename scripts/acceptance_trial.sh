@@ -23,7 +23,7 @@ tools="$target_dir/tools"
 export CARGO_TARGET_DIR="$target_dir" PATH="$tools/debian/usr/bin:$PATH:/usr/sbin"
 kubernetes_version=1.34
 chaos_minutes=3
-declare -A commits=([0.1.0]=8f323cd [0.1.3]=ffef118)
+read -r released_version released_commit < <(tail -n 1 scripts/releases.txt)
 
 main() {
     local variables=()
@@ -83,8 +83,8 @@ main() {
         chaos)
             need cc gcc
             need_go
-            need_release 0.1.3 RELEASE_0_1_3
-            variables=(MINUTES="$chaos_minutes" EARLIER="$RELEASE_0_1_3")
+            need_release
+            variables=(MINUTES="$chaos_minutes" RELEASED_PROGRAM="$RELEASED_PROGRAM")
             ;;
         narrow-link)
             need_namespaces
@@ -94,8 +94,8 @@ main() {
             need_machines
             need jq jq vmstat procps
             need_server etcdctl etcd-client
-            need_release 0.1.0 RELEASE_0_1_0
-            variables=(RELEASE_0_1_0="$RELEASE_0_1_0")
+            need_release
+            variables=(RELEASED_PROGRAM="$RELEASED_PROGRAM")
             ;;
         alerts)
             need_machines
@@ -110,7 +110,7 @@ main() {
             need java default-jre-headless
             ;;
         guard)
-            git cat-file -e "${commits[0.1.3]}" || skip "needs commit ${commits[0.1.3]} (git fetch --unshallow)"
+            git cat-file -e "$released_commit" || skip "needs commit $released_commit (git fetch --unshallow)"
             ;;
         swarm | mutants-listed | witnesses) ;;
         *)
@@ -223,28 +223,27 @@ need_patroni() {
     fi
 }
 
-# Takes a version, and the variable with the path of its program. Sets that variable unless it is set.
+# Sets RELEASED_PROGRAM to the program of the last release, unless it is set.
 need_release() {
-    local version="$1" program="$tools/raft-server-$1" commit="${commits[$1]}"
-    [ -z "${!2:-}" ] || return 0
-    printf -v "$2" %s "$program"
-    [ ! -x "$program" ] || return 0
-    git cat-file -e "$commit" || skip "needs $2, or commit $commit (git fetch --unshallow)"
-    build_release "$version" "$program"
+    [ -z "${RELEASED_PROGRAM:-}" ] || return 0
+    RELEASED_PROGRAM="$tools/raft-server-$released_version"
+    [ ! -x "$RELEASED_PROGRAM" ] || return 0
+    git cat-file -e "$released_commit" || skip "needs RELEASED_PROGRAM, or commit $released_commit (git fetch --unshallow)"
+    build_release
 }
 
 # The trials put little load on the program, so the profile that compiles soonest is enough. In a subshell, because
 # the workspace would be compiled again with the variables of RocksDB.
 build_release() (
-    local directory="$tools/release-$1"
+    local directory="$tools/release-$released_version"
     rm -rf "$directory/source"
-    extract_release "${commits[$1]}" "$directory/source"
+    extract_release "$released_commit" "$directory/source"
     # The program runs on other machines.
     [ ! -e "$target_dir/release/build/rocksdb-objects" ] || link_compiled_rocksdb "$target_dir" release
     cd "$directory/source"
     CARGO_TARGET_DIR="$directory/target" CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 \
         "${CARGO:-cargo}" build --locked --package raft-server --bin raft-server
-    mv "$directory/target/debug/raft-server" "$2"
+    mv "$directory/target/debug/raft-server" "$RELEASED_PROGRAM"
     rm -rf "$directory"
 )
 

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
 # Runs the key-value server under faults for MINUTES, and then a typed service for half as long. Each run verifies what its
-# clients saw, and Porcupine judges that again. Half of the servers begin with EARLIER, the program of an earlier
-# release. By default that is RELEASE_0_1_3, or is built from the commit of 0.1.3; `none` leaves it out.
+# clients saw, and Porcupine judges that again. Half of the servers begin with RELEASED_PROGRAM, the program of the
+# last release. By default that is built from its commit; `none` leaves it out.
 #
-# usage: chaos.sh TARGET_DIR SERVER MINUTES [EARLIER]
+# usage: chaos.sh TARGET_DIR SERVER MINUTES [RELEASED_PROGRAM]
 set -euo pipefail
 
 if [ "$#" -lt 3 ] || [ "$#" -gt 4 ]; then
-    echo "usage: $0 TARGET_DIR SERVER MINUTES [EARLIER]" >&2
+    echo "usage: $0 TARGET_DIR SERVER MINUTES [RELEASED_PROGRAM]" >&2
     exit 2
 fi
 target_dir="$(realpath -m "$1")"
 server="$(realpath -e "$2")"
 minutes="$3"
-earlier="${4:-${RELEASE_0_1_3:-}}"
+earlier="${4:-}"
 [[ $earlier =~ ^(none)?$ ]] || earlier="$(realpath -e "$earlier")"
 cd "$(dirname "$0")/.."
 source scripts/go.sh
@@ -33,10 +33,10 @@ if [ "$earlier" = none ]; then
     earlier=
 elif [ -z "$earlier" ]; then
     if ! INSTALL_ONLY=1 scripts/acceptance_trial.sh "$target_dir" chaos; then
-        echo "release 0.1.3 cannot be built: set EARLIER to its program, or to none" >&2
+        echo "the last release cannot be built: set RELEASED_PROGRAM to its program, or to none" >&2
         exit 1
     fi
-    earlier="$target_dir/tools/raft-server-0.1.3"
+    earlier="$target_dir/tools/raft-server-$(tail -n 1 scripts/releases.txt | cut -d ' ' -f 1)"
 fi
 if find_go "$target_dir"; then
     go -C scripts/etcd/go build -o "$judge" ./registers

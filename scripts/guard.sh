@@ -15,15 +15,8 @@ cd "$(dirname "$0")/.."
 source scripts/builds.sh
 
 cargo="${CARGO:-cargo}"
-read -r version commit _ < <(tail -n 1 scripts/releases.txt)
+read -r version commit < <(tail -n 1 scripts/releases.txt)
 released="$target_dir/tools/optimised-$version-$(rustc --version | cut -d ' ' -f 2)"
-# The costs that were raised on purpose since a release, as its changelog says.
-trades=()
-[ "$version" != 0.1.3 ] || trades=(
-    --trade "1 MiB writes, each: written bytes=1.5" --trade "1 MiB writes: peak MiB=1.7"
-    --trade "restart after 1 MiB writes: CPU ms=3" --trade "restart after 1 MiB writes: read MiB=9"
-    --trade "restart after 1 MiB writes: ms=5"
-)
 
 # Takes a package whose program has the same name. The build shares the dependencies in the target directory, and puts
 # back the program that it replaces there.
@@ -46,6 +39,6 @@ build_released bench-groups
 "$cargo" build --release --package bench-groups
 
 status=0
-"$target_dir/release/guard" --baseline "$released/raft-server" "${trades[@]}" || status=1
+"$target_dir/release/guard" --baseline "$released/raft-server" || status=1
 "$target_dir/release/bench-groups" --baseline "$released/bench-groups" --seconds 2 --idle-groups 3000 || status=1
 exit "$status"

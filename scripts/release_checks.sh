@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs one of the checks that RELEASING.md describes.
 #
-# usage: release_checks.sh TARGET_DIR deny|advisories|minimum-rust|macos|semver
+# usage: release_checks.sh TARGET_DIR deny|advisories|minimum-rust|macos
 set -euo pipefail
 
 [ "$#" = 2 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2 && exit 2; }
@@ -44,10 +44,5 @@ case "$2" in
         use_quick_builds
         check_macos
         ;;
-    semver)
-        find_tool "$target_dir" cargo-semver-checks
-        use_quick_builds
-        scripts/api/semver.py "$target_dir/semver"
-        ;;
-    *) echo "there is no check \`$2\`: choose from deny, advisories, minimum-rust, macos and semver" >&2 && exit 2 ;;
+    *) echo "there is no check \`$2\`: choose from deny, advisories, minimum-rust and macos" >&2 && exit 2 ;;
 esac

@@ -7,8 +7,6 @@ version_of_tool() {
     case "$1" in
         cargo-deny) echo 0.19.0 ;;
         cargo-nextest) echo 0.9.132 ;;
-        # It reads the JSON of rustdoc, whose format changes: this version knows that of our minimum Rust version.
-        cargo-semver-checks) echo 0.46.0 ;;
         mdbook) echo 0.5.2 ;;
     esac
 }

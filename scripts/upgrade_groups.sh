@@ -6,7 +6,7 @@ set -euo pipefail
 source scripts/builds.sh
 
 target_dir="$1"
-read -r _ commit _ < <(tail -n 1 scripts/releases.txt)
+read -r _ commit < <(tail -n 1 scripts/releases.txt)
 released="$target_dir/upgrade-groups/$commit"
 
 # build WORKSPACE NAME

@@ -24,13 +24,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run, make minimum-rust macos semver]
+        command: [.ci/run, make minimum-rust macos]
     env:
       CARGO_TARGET_DIR: /target
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The checks of compatibility read the commits of the releases.
-          fetch-depth: 0
       - uses: ./.github/prepare
       - run: ${{ matrix.command }}

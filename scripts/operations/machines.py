@@ -166,7 +166,7 @@ class Machine:
 class Cluster:
     """Nodes 1 to 3, set up as the manual does it, and the machine of their operator.
 
-    With `old_program` the nodes run release 0.1.0.
+    With `old_program` the nodes run the last release.
     """
 
     def __init__(self, trial, program, offset=0, settings="", old_program=None):
@@ -178,8 +178,6 @@ class Cluster:
         for node, machine in self.nodes.items():
             config = self.operator.home / f"node-{node}" / "node.toml"
             config.write_text(TIMING + settings + config.read_text())
-            if old_program:
-                self.operator.shell(f"sed -i -e /^tls_crl/d -e /^auto_compaction/d {config}")
             self.operator.shell(f"scp -rp node-{node} {machine.address}:")
             machine.shell(f"node-{node}/install.sh --bootstrap")
         self.await_ready()

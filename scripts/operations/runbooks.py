@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Provokes the fault of each runbook, and runs its commands in docs/operating as they are written.
 
-usage: runbooks.py PATH_OF_RAFT_SERVER PATH_OF_RELEASE_0_1_0 [RUNBOOK...]
+usage: runbooks.py PATH_OF_RAFT_SERVER PATH_OF_LAST_RELEASE [RUNBOOK...]
 
 A block of commands begins with a comment that names its machines. With KEEP_DIRECTORY=1,
 transcript.log has every command and its output.
@@ -48,8 +48,8 @@ class Runbook:
         self.operator.shell("\n".join(f"raft-server put {key} {value}" for key, value in self.written.items()))
         self.cluster.lead(1)
 
-    def step(self, example=None, value=None):
-        """Runs the next block on each of its machines, and returns what it printed."""
+    def step(self, example=None, value=None, without=""):
+        """Runs the next block on each of its machines but the nodes in `without`, and returns what it printed."""
         place, commands = self.blocks.pop(0)
         if example:
             if example not in commands:
@@ -59,7 +59,8 @@ class Runbook:
             return self.operator.shell(commands)
         if not re.fullmatch(r"# on nodes? \d(, \d)*( and \d)?", place):
             raise Failure(f"a block begins with `{place}`, which names no machine")
-        return "".join(self.nodes[int(node)].shell(commands) for node in re.findall(r"\d", place))
+        return "".join(self.nodes[int(node)].shell(commands) for node in re.findall(r"\d", place)
+                       if node not in without)
 
     def steps(self, count):
         return "".join(self.step() for _ in range(count))
@@ -218,31 +219,25 @@ def moving(book):
 
 
 def upgrade(book):
-    def check_program(what, program):
-        same = [machine.shell(f"cmp -s /proc/{machine.pid()}/exe {program}; echo $?") for machine in book.nodes.values()]
+    def check_programs(what, *programs):
+        same = [machine.shell(f"cmp -s /proc/{machine.pid()}/exe {program}; echo $?")
+                for machine, program in zip(book.nodes.values(), programs)]
         book.trial.check(f"{book.title}: {what}", same == ["0\n"] * 3, "")
 
-    check_program("0.1.0 runs", OLD_SERVER)
+    check_programs("the last release runs", OLD_SERVER, OLD_SERVER, OLD_SERVER)
     for machine in book.nodes.values():
         machine.shell(f"install {SERVER} raft-server.new")
     writer = Writer(book)
-    book.steps(2)
-    check_program("this release runs", SERVER)
-    for machine in book.nodes.values():
-        machine.shell("""sed -i '1i tls_crl = "revoked.pem"' /etc/raft-server/node.toml""")
-    # A compaction at a revision that supersedes much is what 0.1.0 cannot open.
-    book.operator.shell("""
-        head -c 1000000 /dev/urandom >value
-        for number in 1 2 3 4; do raft-server put old/$number <value; done
-        raft-server del --prefix old/ --output json | jq .revision | xargs raft-server compact""")
-    book.shows("the format is that of 0.1.0", book.step(), "raft-kv 3")
-    book.step(EXAMPLE_REVISION, book.step().split()[-1])
-    applied = book.operator.shell("raft-server status --output json | jq 'map(.applied_index) | max'")
-    book.trial.until("the compaction", 60, lambda: all(
-        machine.status()["log"]["applied_index"] >= int(applied) for machine in book.nodes.values()))
+    book.step()
+    restart = book.blocks[0]
+    book.step(without="3")
+    check_programs("two nodes are upgraded", SERVER, SERVER, OLD_SERVER)
+    book.step()
+    check_programs("both are rolled back", OLD_SERVER, OLD_SERVER, OLD_SERVER)
+    book.blocks.append(restart)
     book.step()
     writer.end()
-    check_program("0.1.0 runs again", OLD_SERVER)
+    check_programs("this release runs", SERVER, SERVER, SERVER)
 
 
 def sizing(book):
@@ -271,7 +266,7 @@ def steps(trial):
 if __name__ == "__main__":
     names = [carry_out.__name__ for carry_out in RUNBOOKS]
     if len(sys.argv) < 3 or not all(map(os.path.isfile, sys.argv[1:3])) or not set(sys.argv[3:]) <= set(names):
-        sys.exit(f"usage: {sys.argv[0]} PATH_OF_RAFT_SERVER PATH_OF_RELEASE_0_1_0 [{'|'.join(names)}]...")
+        sys.exit(f"usage: {sys.argv[0]} PATH_OF_RAFT_SERVER PATH_OF_LAST_RELEASE [{'|'.join(names)}]...")
     SERVER, OLD_SERVER = map(os.path.abspath, sys.argv[1:3])
     CHOSEN, PAGE = sys.argv[3:], read_page()
     run(["etcdctl", "jq", "vmstat"], steps)

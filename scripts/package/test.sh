@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # test.sh PACKAGES
 # Installs, starts, upgrades and removes what `make package` wrote to PACKAGES, on a clean machine with systemd.
-# With RELEASED_PROGRAM, the path of raft-server 0.1.0, it also continues with data that this program writes.
+# With RELEASED_PROGRAM, the path of the last release's raft-server, it also continues with data that this program writes.
 set -euo pipefail
 
 [ $# = 1 ] || { sed -n '2,4s/^# //p' "$0" >&2 && exit 2; }

@@ -50,7 +50,7 @@ struct Args {
     /// Program of the nodes [default: raft-server beside this program]
     #[arg(long)]
     server: Option<PathBuf>,
-    /// Program of release 0.1.3 or a later one. Half of the nodes begin with it, and all are upgraded and rolled back
+    /// Program of the last release. Half of the nodes begin with it; they are upgraded and rolled back until node 1 is upgraded
     #[arg(long)]
     earlier: Option<PathBuf>,
     /// The nodes run a typed service, in place of the key-value server

@@ -29,6 +29,8 @@ const EXIT_STORAGE: i32 = 74;
 const EXIT_CONFIGURATION: i32 = 78;
 /// The place of the witness. It is the first node that is added.
 pub(crate) const WITNESS: usize = 3;
+/// The place of a full member that begins with the earlier release. Its upgrade or removal ends the rollback.
+const LAST_UPGRADED: usize = 0;
 
 /// The nodes of a cluster, by their places from zero.
 #[derive(Debug)]
@@ -127,6 +129,9 @@ impl Nodes {
 
     pub(crate) fn remove_member(&self, place: usize) {
         lock(&self.members).remove(&place);
+        if place == LAST_UPGRADED {
+            self.change_release(place);
+        }
     }
 
     pub(crate) fn addresses(&self, place: usize) -> &NodeAddresses {
@@ -209,10 +214,13 @@ impl Nodes {
         self.programs.earlier.is_some()
     }
 
-    /// From its next start on, a node runs the other release.
+    /// From its next start on, a node runs the other release. Once the members may agree on what the earlier release
+    /// lacks, every start is with the later one.
     pub(crate) fn change_release(&self, place: usize) {
         let mut not_upgraded = lock(&self.programs.not_upgraded);
-        if !not_upgraded.remove(&place) {
+        if place == LAST_UPGRADED || !not_upgraded.contains(&LAST_UPGRADED) {
+            not_upgraded.clear();
+        } else if !not_upgraded.remove(&place) {
             not_upgraded.insert(place);
         }
     }

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../../.."
 mkdir "$work/copy" "$work/bin"
 # A few files of each package are enough, and keep the cases quick.
 find raft-* bench -name target -prune -o \( -name Cargo.toml -o -name lib.rs -o -name main.rs \) -print |
-    tar --create --files-from - Cargo.* docs/operating/runbooks.md scripts/*.{sh,py} scripts/etcd/*.{py,txt} |
+    tar --create --files-from - Cargo.* docs/operating/runbooks.md scripts/*.{sh,py,txt} scripts/etcd/*.{py,txt} |
     tar --extract --directory "$work/copy"
 cd "$work/copy"
 git init --quiet
