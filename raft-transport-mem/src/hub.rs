@@ -6,8 +6,8 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    HOST_MESSAGE_BYTES_MAX, Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome,
-    SnapshotTransfer, Transport,
+    Dialler, HOST_MESSAGE_BYTES_MAX, Inbox, MembershipVersions, NotSent, PeerAddress,
+    SnapshotOutcome, SnapshotTransfer, Transport,
 };
 use raft_core::{LogIndex, Message, NodeId};
 
@@ -146,11 +146,12 @@ impl MemTransport {
         let Some([own, other]) = links else { return };
         let notice = self.hub.write().refusal_notice(self.node, to);
         notice.into_iter().for_each(Notice::deliver);
-        for ((from, sender), (to, receiver)) in
-            [((self.node, &own), (to, &other)), ((to, &other), (self.node, &own))]
-        {
+        for ((from, sender), (to, receiver), dialler) in [
+            ((self.node, &own), (to, &other), Dialler::Peer),
+            ((to, &other), (self.node, &own), Dialler::ThisNode),
+        ] {
             if let Some(introduction) = sender.inbox().introduction(to) {
-                receiver.inbox().deliver_introduction(from, introduction);
+                receiver.inbox().deliver_introduction(from, introduction, dialler);
             }
         }
     }

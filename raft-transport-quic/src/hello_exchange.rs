@@ -131,7 +131,8 @@ pub(crate) async fn receive_hello(
     let hello = Hello::decode(frame).ok_or(HelloError::NoHello)?;
     let version = SUPPORTED.agree(hello.versions)?;
     if let Err(refusal) = claims::check(shared, peer, &hello.claims, introduction.as_deref()) {
-        let own = introduction.and_then(|theirs| shared.exchange_introductions(peer.node, theirs));
+        let own = introduction
+            .and_then(|theirs| shared.exchange_introductions(peer.node, connection, theirs));
         return Err(HelloError::Claims(refusal, own));
     }
     // A peer that is behind may be a new member that was bootstrapped by mistake.

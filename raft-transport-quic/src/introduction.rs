@@ -70,7 +70,7 @@ pub(crate) async fn accepted(
         // A node that has lost its data may have computed the id of another cluster. A certificate of one is no peer's.
         if let (Some(node), None) = (found.node(), certified(&config.peer_rules, connection)?) {
             let theirs = Bytes::copy_from_slice(content.get(IDENTITY_BYTES..).unwrap_or_default());
-            let own = shared.exchange_introductions(node, theirs);
+            let own = shared.exchange_introductions(node, connection, theirs);
             close_with(connection, refusal.code(), &refusal.to_string(), own.as_deref());
         }
         return Err(refusal.into());

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockRea
 
 use bytes::Bytes;
 use quinn::Endpoint;
-use raft_core::ports::{Inbox, MembershipVersions, PeerRefusal};
+use raft_core::ports::{Dialler, Inbox, MembershipVersions, PeerRefusal};
 use raft_core::{LogIndex, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -145,18 +145,23 @@ impl Shared {
     }
 
     /// Passes on the introduction of a node that is refused, and returns that of this node for it.
-    pub(crate) fn exchange_introductions(&self, node: NodeId, theirs: Bytes) -> Option<Bytes> {
+    pub(crate) fn exchange_introductions(
+        &self,
+        node: NodeId,
+        connection: &quinn::Connection,
+        theirs: Bytes,
+    ) -> Option<Bytes> {
         if theirs.is_empty() {
             return None;
         }
-        self.inbox.deliver_introduction(node, theirs);
+        self.inbox.deliver_introduction(node, theirs, dialler_of(connection));
         self.inbox.introduction(node)
     }
 
     /// Passes on the introduction with which a peer has closed a connection, if it has one.
     pub(crate) fn on_closed_by(&self, peer: NodeId, connection: &quinn::Connection) {
         if let Some(introduction) = connection.close_reason().as_ref().and_then(introduction_in) {
-            self.inbox.deliver_introduction(peer, introduction);
+            self.inbox.deliver_introduction(peer, introduction, dialler_of(connection));
         }
     }
 
@@ -168,4 +173,8 @@ impl Shared {
         }
         self.endpoint.close(CloseCode::Shutdown.into(), REASON.as_bytes());
     }
+}
+
+fn dialler_of(connection: &quinn::Connection) -> Dialler {
+    if connection.side().is_client() { Dialler::ThisNode } else { Dialler::Peer }
 }

@@ -32,6 +32,6 @@ pub use state_machine::{
     StateMachine, StorageFailure,
 };
 pub use transport::{
-    ConnectionFailure, HOST_MESSAGE_BYTES_MAX, INTRODUCTION_BYTES_MAX, Inbox, NotSent, PeerAddress,
-    PeerRefusal, Transport,
+    ConnectionFailure, Dialler, HOST_MESSAGE_BYTES_MAX, INTRODUCTION_BYTES_MAX, Inbox, NotSent,
+    PeerAddress, PeerRefusal, Transport,
 };

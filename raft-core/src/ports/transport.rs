@@ -70,6 +70,15 @@ pub enum ConnectionFailure {
     Other,
 }
 
+/// Which of two nodes has begun a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Dialler {
+    /// This node, so the other one runs at the address that this node has for it.
+    ThisNode,
+    /// The other node, which may run anywhere: on a copy of a member's data, for example.
+    Peer,
+}
+
 /// The length of the longest payload of [`Transport::send_to_host`].
 pub const HOST_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
@@ -329,7 +338,7 @@ pub trait Inbox: Send + Sync + 'static {
     /// What this node tells the node `to` about itself although one of them refuses the other: at most
     /// [`INTRODUCTION_BYTES_MAX`], which no transport reads. A transport that refuses peers passes it to
     /// [`deliver_introduction`](Self::deliver_introduction) there, in both directions, with each refusal. Without that, a node
-    /// does not learn from such a peer that it was removed or has lost its data.
+    /// does not learn from such a peer that it was removed, has lost its data, or was left behind by a recovery.
     ///
     /// The default is none. An inbox that wraps another one passes on this method and the next three.
     fn introduction(&self, to: NodeId) -> Option<Bytes> {
@@ -339,8 +348,8 @@ pub trait Inbox: Send + Sync + 'static {
 
     /// Takes the [introduction](Self::introduction) of a node that is authenticated as peers are. It may be of another
     /// cluster. Never blocks.
-    fn deliver_introduction(&self, from: NodeId, introduction: Bytes) {
-        let _ = (from, introduction);
+    fn deliver_introduction(&self, from: NodeId, introduction: Bytes, dialler: Dialler) {
+        let _ = (from, introduction, dialler);
     }
 
     /// Whether the node with this introduction is connected although its fingerprint differs. The default is `false`.

@@ -8,7 +8,7 @@ use quinn::{ConnectError, Connection, ConnectionError, Endpoint, IdleTimeout, Tr
 use raft_core::GroupId;
 use raft_server_protocol::wire::{
     ClientHello, Extensions, FrameReader, GroupSelection, SUPPORTED_VERSIONS, ServerHello,
-    negotiate, read_extensible, write_frame,
+    StatedHistory, negotiate, read_extensible, write_frame,
 };
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, Names, PortWatch, Routes, UdpNetwork, mtu_discovery};
@@ -19,6 +19,7 @@ use crate::addresses::{FailedAttempt, connect_to_any};
 use crate::config::ClientConfig;
 use crate::connection::NodeConnection;
 use crate::error::Error;
+use crate::histories::Histories;
 use crate::local_ports::{CLOSED, LocalPorts};
 use crate::{liveness, members_watch};
 
@@ -58,6 +59,7 @@ pub(crate) struct Dialler {
     silence_timeout: Duration,
     names: Names,
     ports: LocalPorts,
+    histories: Histories,
     /// Changes with each new connection.
     connected: watch::Sender<()>,
 }
@@ -81,6 +83,7 @@ impl Dialler {
             network: config.network.clone(),
             names: Names::new(&config.network),
             ports: LocalPorts::new(&config.network),
+            histories: Histories::default(),
             client,
             tls: config.tls.clone(),
             hello: ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(cluster) },
@@ -158,7 +161,7 @@ impl Dialler {
         let hello = (self.hello, Extensions::SUPPORTED, Extensions::SESSIONS);
         match self.group {
             Some(group) => write_frame(&mut out, &(hello, GroupSelection::of(group))),
-            None => write_frame(&mut out, &hello),
+            None => write_frame(&mut out, &(hello, StatedHistory::MARK)),
         }
         .map_err(|error| transient(error.to_string()))?;
         send.write_all(&out).await.map_err(|error| transient(error.to_string()))?;
@@ -197,6 +200,10 @@ impl Dialler {
             (send, receive),
             reader,
         );
+        if let Some(stated) = StatedHistory::in_hello(&frame) {
+            let admitted = self.histories.admit(&connection, stated);
+            admitted.map_err(|reason| DialFault::Permanent(reason.to_owned()))?;
+        }
         tokio::spawn(liveness::watch(Arc::clone(&connection), port, self.silence_timeout));
         tokio::spawn(members_watch::watch(Arc::clone(&connection)));
         tokio::spawn(close_when_refused(Arc::clone(&connection), self.tls.clone()));

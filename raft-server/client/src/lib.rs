@@ -46,6 +46,7 @@ mod exchange;
 #[cfg(feature = "typed")]
 mod follower;
 mod handle;
+mod histories;
 mod inbox;
 mod keep_alive;
 mod leases;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId, PromoteWhen};
 use raft_server_groups::{GroupError, GroupHost, HostEvent, Start};
-use raft_server_node::{Exclusion, StopReason};
+use raft_server_node::{Exclusion, NewCluster, StartError, StopReason};
 use raft_transport_mem::Hub;
 use tokio::time::timeout;
 
@@ -54,10 +54,51 @@ async fn group_that_a_wiped_host_founds_again_yields() {
     assert_eq!(read(&hosts[1], 0).await, "a");
 
     until("the host knows of the stop", || wiped.group(GROUP).is_none()).await;
+    let failed = wiped.recover(|_| Ok(Text::default())).await.failed;
+    assert!(matches!(failed[..], [(_, GroupError::Start(StartError::Yielded(_)))]), "{failed:?}");
     wiped.confirm_history(GROUP, yielded.history);
     assert_eq!(wiped.recover(|_| Ok(Text::default())).await.started, [GROUP]);
     until("it alerts", || wiped.explain().to_string().contains("another history")).await;
     assert_eq!(read(&wiped, 0).await, "X");
+}
+
+#[tokio::test]
+async fn members_that_a_recovery_has_left_behind_stop_until_they_are_marked_as_fixed() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |host| host).await;
+    create(&hosts, 0..2).await;
+    write(&hosts[0], 0, "a").await;
+    let old = [member(&hosts[1], 0), member(&hosts[2], 0)];
+    let is_pinned =
+        || old.iter().all(|it| it.committed_membership().incarnation(it.identity().node).is_some());
+    until("the members are pinned", is_pinned).await;
+
+    hub.isolate(NodeId(1));
+    let salvaged = hosts[0].salvage(GROUP, |_| Ok(Text::default()), Text::default()).await.unwrap();
+    hosts[0].destroy(GROUP).await.unwrap();
+    let start = Start::create(NewCluster::from_backup(voters([1]), salvaged));
+    hosts[0].create(GROUP, start, Text::default()).await.unwrap();
+    write(&hosts[0], 0, "X").await;
+    write(&hosts[1], 0, "b").await;
+    hub.heal_all();
+    for member in old {
+        let reason = timeout(PATIENCE, member.stopped()).await.unwrap();
+        assert!(matches!(reason, StopReason::LeftBehind(_)), "{reason}");
+    }
+    assert_eq!(write(&hosts[1], 1, "c").await, "c", "the other group goes on");
+
+    hosts[0].destroy(GROUP).await.unwrap();
+    for host in &hosts[1..] {
+        until("the host knows of the stop", || host.group(GROUP).is_none()).await;
+        let failed = host.recover(|_| Ok(Text::default())).await.failed;
+        assert!(
+            matches!(failed[..], [(_, GroupError::Start(StartError::LeftBehind(_)))]),
+            "{failed:?}"
+        );
+        host.mark_fixed(GROUP).await.unwrap();
+        assert_eq!(host.recover(|_| Ok(Text::default())).await.started, [GROUP]);
+    }
+    assert_eq!(read(&hosts[1], 0).await, "ab");
 }
 
 #[tokio::test]

@@ -24,6 +24,7 @@ use crate::driver::pending_requests::PendingRequests;
 use crate::driver::{Connections, Driver};
 use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
+use crate::history::Retirement;
 use crate::host::{Host, SimulatedHost};
 use crate::hosted::{Hosting, StartSchedule};
 use crate::life::{LifeOptions, Surroundings};
@@ -417,13 +418,15 @@ impl NodeBuilder {
         self.managed.iter().for_each(|view| view.set_host(&self.host));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
         let digests = DigestSchedule::new(self.digest_interval, is_simulated);
-        let (mut threads, opened) =
+        let (mut threads, mut opened) =
             starter.start_threads(log, bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
+            let retirement = Retirement::take_from(&mut opened.recovered);
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
             let life = starter.create_life(self.life, &core);
+            life.check_start(retirement)?;
             let transport =
                 starter.start_transport(transport, &config, fingerprint, life.porter())?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {

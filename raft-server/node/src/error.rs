@@ -10,6 +10,7 @@ use raft_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::EncodingError;
+use crate::history::{LeftBehind, Retirement, Yielded};
 use crate::snapshot_error::RestoreError;
 
 /// An error of an embedder's own code.
@@ -330,6 +331,12 @@ pub enum StartError {
          another cluster, use empty stores, and keep these"
     )]
     NotEmpty,
+    /// The node has yielded, and its history is not [confirmed](crate::NodeBuilder::confirm_history).
+    #[error(transparent)]
+    Yielded(Yielded),
+    /// The node has learned that a recovery has replaced its history.
+    #[error(transparent)]
+    LeftBehind(LeftBehind),
     /// A cluster is to be created whose founders are other nodes.
     #[error("node {0} is not among the founders: name it, or start it without creating a cluster")]
     NotAFounder(NodeId),
@@ -422,7 +429,10 @@ pub enum StopReason {
     },
     /// Its history has yielded to an earlier one.
     #[error(transparent)]
-    Yielded(crate::history::Yielded),
+    Yielded(Yielded),
+    /// A recovery has replaced its history.
+    #[error(transparent)]
+    LeftBehind(LeftBehind),
     /// The core halted.
     #[error(transparent)]
     Halted(#[from] HaltReason),
@@ -442,6 +452,52 @@ pub enum StopReason {
         /// The message of the panic.
         message: String,
     },
+}
+
+impl StopReason {
+    /// What the log keeps of it, if the node must not serve again.
+    #[must_use]
+    pub const fn retirement(&self) -> Option<Retirement> {
+        if let Self::Yielded(yielded) = self {
+            Some(Retirement::Yielded(*yielded))
+        } else if let Self::LeftBehind(left) = self {
+            Some(Retirement::LeftBehind(*left))
+        } else {
+            None
+        }
+    }
+}
+
+impl StartError {
+    /// What the log keeps, if the node must not serve again.
+    #[must_use]
+    pub const fn retirement(&self) -> Option<Retirement> {
+        if let Self::Yielded(yielded) = self {
+            Some(Retirement::Yielded(*yielded))
+        } else if let Self::LeftBehind(left) = self {
+            Some(Retirement::LeftBehind(*left))
+        } else {
+            None
+        }
+    }
+}
+
+impl From<Retirement> for StopReason {
+    fn from(retirement: Retirement) -> Self {
+        match retirement {
+            Retirement::Yielded(yielded) => Self::Yielded(yielded),
+            Retirement::LeftBehind(left) => Self::LeftBehind(left),
+        }
+    }
+}
+
+impl From<Retirement> for StartError {
+    fn from(retirement: Retirement) -> Self {
+        match retirement {
+            Retirement::Yielded(yielded) => Self::Yielded(yielded),
+            Retirement::LeftBehind(left) => Self::LeftBehind(left),
+        }
+    }
 }
 
 /// Which entries a log holds, in words.

@@ -20,7 +20,8 @@ impl NodeBuilder {
     }
 
     /// Establishes this history, if it is the one of this node: for a node that has [yielded](crate::Yielded) and is to go on.
-    /// It has no effect on any other history, so it may stay in a configuration.
+    /// It has no effect on any other history, or on a node that was [left behind](crate::LeftBehind), so it may stay in a
+    /// configuration.
     #[must_use]
     pub const fn confirm_history(mut self, history: HistoryId) -> Self {
         self.life.confirmed = Some(history);

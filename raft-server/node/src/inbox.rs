@@ -4,8 +4,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    BootstrapFingerprint, ConnectionFailure, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal,
-    SnapshotResponse,
+    BootstrapFingerprint, ConnectionFailure, Dialler, Inbox, PeerRefusal, SnapshotOffer,
+    SnapshotRefusal, SnapshotResponse,
 };
 use raft_core::{Message, NodeId};
 
@@ -61,11 +61,11 @@ impl Inbox for NodeInbox {
         self.porter.introduction(to)
     }
 
-    fn deliver_introduction(&self, from: NodeId, introduction: Bytes) {
+    fn deliver_introduction(&self, from: NodeId, introduction: Bytes, dialler: Dialler) {
         self.mailbox.post(|arrivals| {
             // A peer that is refused dials again.
             if arrivals.introductions.len() < HOST_MESSAGES_MAX {
-                arrivals.introductions.push((from, introduction));
+                arrivals.introductions.push((from, introduction, dialler));
             }
         });
     }

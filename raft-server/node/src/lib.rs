@@ -143,11 +143,11 @@ pub use error::{
 pub use handle::CounterSums;
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError, Waiter};
 pub use history::{
-    Agreement, Conflict, HistoryId, HistoryStatus, Origin, Removal, RepairObstacle, RepairState,
-    ReplacedState, Yielded,
+    Agreement, Conflict, HistoryId, HistoryStatus, LeftBehind, Origin, Removal, RepairObstacle,
+    RepairState, ReplacedState, Retirement, Yielded,
 };
 pub use host::{NodeTask, NodeThread, SimulatedHost};
-pub use life::{has_other_token, was_recovered_from};
+pub use life::has_other_token;
 pub use mailbox::{PromptApply, QueueLimits};
 pub use new_cluster::NewCluster;
 pub use observation::counters::NodeCounters;

@@ -7,7 +7,7 @@ use raft_core::{LogId, Membership, Term};
 
 use crate::bootstrap::Bootstrap;
 use crate::capture::CapturedState;
-use crate::history::Origin;
+use crate::history::{Origin, replaced};
 
 /// The founders of a new cluster or group, and the state with which it begins
 /// ([`NodeBuilder::create_cluster`](crate::NodeBuilder::create_cluster)).
@@ -46,13 +46,14 @@ impl NewCluster {
     /// The members in the backup do not count.
     #[must_use]
     pub fn from_backup(founders: Membership, backup: CapturedState) -> Self {
-        let CapturedState { last, source, .. } = backup;
+        let CapturedState { last, membership: (_, saved), source } = backup;
         let empty = "the backup has no entry: it was taken at a node without data; use another one";
         let state = (last != LogId::ORIGIN).then_some(source);
         let mut new =
             Self::from_state(founders, move |_| state.ok_or_else(|| StorageFailure::of(empty)));
         new.bootstrap.known_term = last.term;
-        new.bootstrap.membership = Origin::BACKUP.mark(new.bootstrap.membership);
+        let founders = Origin::BACKUP.mark(new.bootstrap.membership);
+        new.bootstrap.membership = replaced::for_founders(founders, &saved);
         new
     }
 

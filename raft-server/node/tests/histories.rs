@@ -180,11 +180,17 @@ async fn history_of_a_wiped_founder_yields_and_the_original_goes_on() {
         site.write(2, "later").await;
         assert_eq!(site.count(3).await, "2");
 
-        site.start(1, |node| node).await;
-        yielded(&site, 1).await;
+        site.part(&[1]);
+        let refused = site.builder(1).start().await;
+        assert!(matches!(refused, Err(StartError::Yielded(_))), "{refused:?}");
+        site.hub.heal_all();
         site.start(1, |node| node.confirm_history(second)).await;
         site.until(1, |it| !it.others.is_empty()).await;
         assert_eq!(site.count(1).await, "1", "it has kept its data");
+        site.idle().await;
+        site.stop(&[1]).await;
+        site.start(1, |node| node).await;
+        assert_eq!(site.count(1).await, "1", "one confirmation is enough");
     }
 }
 

@@ -31,6 +31,7 @@ mod quick_copies;
 mod quorum_guard;
 mod reads;
 mod recordings;
+mod recoveries;
 mod removals;
 mod repairs;
 mod requests;

@@ -15,8 +15,8 @@ use futures_util::future::BoxFuture;
 use quinn::{Connection, RecvStream, SendStream};
 use raft_server_protocol::wire::{
     ClientHello, Extensions, FrameError, FrameReader, GroupSelection, HELLO_BYTES_MAX,
-    REQUEST_BYTES_MAX, Refusal, Response, ResponseBody, negotiate, read_extensible, write_frame,
-    write_response,
+    REQUEST_BYTES_MAX, Refusal, Response, ResponseBody, StatedHistory, negotiate, read_extensible,
+    write_frame, write_response,
 };
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::PeerIdentity;
@@ -169,10 +169,13 @@ async fn exchange_hellos(
         }
         (Some(_), None) if Extensions::has_sessions::<ClientHello>(&frame) => {
             let hello = (&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS);
-            if application.has_positions() {
-                write_frame(&mut out, &(hello, Extensions::POSITIONS))?;
-            } else {
-                write_frame(&mut out, &hello)?;
+            let asked = selected.admin.as_ref().filter(|_| StatedHistory::is_requested(&frame));
+            let history = asked.map(|admin| (StatedHistory::MARK, stated_history(admin)));
+            match (application.has_positions(), history) {
+                (true, Some(it)) => write_frame(&mut out, &(hello, Extensions::POSITIONS, it))?,
+                (true, None) => write_frame(&mut out, &(hello, Extensions::POSITIONS))?,
+                (false, Some(it)) => write_frame(&mut out, &(hello, it))?,
+                (false, None) => write_frame(&mut out, &hello)?,
             }
         }
         (Some(_), None) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
@@ -184,6 +187,12 @@ async fn exchange_hellos(
     negotiate(&client_hello, &server_hello)?;
     reader.limit(REQUEST_BYTES_MAX);
     Ok(Some(((send, receive, reader, extensions.unwrap_or_default()), selected)))
+}
+
+fn stated_history(admin: &Administration) -> StatedHistory {
+    let history = admin.node.history_now();
+    let replaces = history.replaces.iter().map(|it| it.0).collect();
+    StatedHistory { id: history.id.map(|it| it.0), replaces }
 }
 
 /// The stream of requests after the hello exchange.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use raft_core::BrokenMark;
+use raft_server_node::Retirement;
 use raft_server_operations::config::{LogStoreKind, MemoryBudget};
 use raft_server_operations::data::node_log;
 use raft_server_operations::data::ownership::KeptOwner;
@@ -19,7 +20,8 @@ use crate::output::{Format, print_json, print_text};
 pub(crate) enum LogCommand {
     /// Show the identity, the extent and the broken mark of a log
     Status(LogArgs),
-    /// Remove the broken mark from a log, after the cause of the failure is fixed
+    /// Remove the broken mark from a log: after the cause of a failed command is fixed, or after a mistaken recovery whose
+    /// nodes are all stopped
     MarkFixed(LogArgs),
     /// Make a node with an empty data directory a founder of a new cluster, once. Run it at each founder; the node may be
     /// running
@@ -88,7 +90,15 @@ fn status(args: &LogArgs) -> Result<(), Failure> {
     }
     let broken = recovered.broken.map_or_else(
         || "no".to_owned(),
-        |mark| format!("at entry {}: {}", mark.index, mark.reason.escape_debug()),
+        |mark| match Retirement::read(&mark) {
+            Some(Retirement::Yielded(it)) => {
+                format!("history {} has yielded, unless it was confirmed", it.history)
+            }
+            Some(Retirement::LeftBehind(it)) => {
+                format!("node {} was recovered from history {}", it.peer, it.history)
+            }
+            None => format!("at entry {}: {}", mark.index, mark.reason.escape_debug()),
+        },
     );
     print_text(&format!(
         "{data_dir}\ncluster      {}\nnode         {}\nincarnation  {}\nterm         {}\n\
@@ -114,6 +124,9 @@ fn mark_fixed(args: &LogArgs) -> Result<(), Failure> {
     }
     print_text(&data_dir.to_string())?;
     match fixed {
+        Some(mark) if Retirement::read(&mark).is_some() => print_text(
+            "marked fixed; the node serves again, until it reaches a node of the other cluster: keep those stopped",
+        ),
         Some(mark) => print_text(&format!(
             "marked fixed; the node will apply entry {} again (the failure was: {})",
             mark.index,

@@ -5,6 +5,7 @@ use std::fs;
 use super::etcd_files::{database, restore, write_member};
 use super::flags::Members;
 use crate::process::poll::until_contains;
+use crate::process::program::{finish, program};
 
 #[track_caller]
 fn assert_left_behind(members: &mut Members, member: usize) {
@@ -35,7 +36,13 @@ fn members_exit_when_they_reach_the_forced_one_and_can_go_back_or_join_it() {
     (1..3).for_each(|member| assert_left_behind(&mut members, member));
 
     members.kill(0);
-    (1..3).for_each(|member| members.start(member, ""));
+    for member in 1..3 {
+        members.start(member, "");
+        assert_left_behind(&mut members, member);
+        let data_dir = members.path(&format!("m{member}.etcd"));
+        finish(program(&["log", "mark-fixed", "--data-dir"]).arg(data_dir)).success();
+        members.start(member, "");
+    }
     members.assert_value(1, "", "old");
     members.start(0, "");
     (1..3).for_each(|member| assert_left_behind(&mut members, member));

@@ -21,6 +21,7 @@ mod hostile_clients;
 pub(crate) mod http;
 mod installs;
 pub(crate) mod keys;
+mod left_behind;
 mod log_in_files;
 mod log_level;
 mod lost_disks;

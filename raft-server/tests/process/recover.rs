@@ -53,7 +53,7 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
     let member = cluster.member(1);
     cluster.succeed(&["members", "add", &member]);
     cluster.start(1);
-    cluster.until_logged(1, "the cluster was recovered without one of them");
+    cluster.until_logged(1, "node 3 has begun a new cluster without this one");
     cluster.expect_written([WRITES]);
     assert!(cluster.is_running(3), "{}", cluster.log(3));
 }

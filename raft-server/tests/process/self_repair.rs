@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::cluster::{Cluster, SMALL_LOG};
 use super::http::{get_from, json_from, metric_in};
 use super::keys::put_of;
+use super::left_behind;
 use super::poll::{until_contains, until_true};
 use super::program::{Running, copy_directory, finish};
 use super::writers::Writers;
@@ -56,6 +57,19 @@ fn until_repaired(cluster: &Cluster, node: u64) {
             && cluster.data_dir(node).join("self-repair/IDENTITY").exists()
     };
     until_true(is_repaired, || format!("node {node} is not repaired: {}", cluster.log(node)));
+}
+
+/// The damage hides the mark in its log, and members that have not learned of the recovery could agree to a repair.
+#[test]
+fn damaged_data_of_a_member_that_was_left_behind_stays_in_place() {
+    let mut cluster = left_behind::stopped(created(""));
+    left_behind::recover_first(&mut cluster);
+    left_behind::assert_exits(&mut cluster, 2);
+    cluster.kill(1);
+    damage(&cluster.data_dir(2).join("log"));
+    cluster.start_with(2, false);
+    assert_eq!(cluster.ended(2).code(), Some(74), "{}", cluster.log(2));
+    assert!(cluster.log(2).contains("leaves it in place"), "{}", cluster.log(2));
 }
 
 /// Leaves the node stopped.

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft_core::ports::{BootstrapFingerprint, Inbox, MembershipVersions, PeerAddress, PeerRefusal};
+use raft_core::ports::{
+    BootstrapFingerprint, Dialler, Inbox, MembershipVersions, PeerAddress, PeerRefusal,
+};
 use raft_core::{Incarnation, NodeId};
 
 /// The processes that have joined.
@@ -48,11 +50,13 @@ impl RefusedDial {
     /// Passes the introductions in both directions.
     pub(crate) fn introduce(&self) {
         let [dialling, dialled] = &self.ends;
-        for ((from, sender), (to, receiver)) in [(dialling, dialled), (dialled, dialling)] {
+        for ((from, sender), (to, receiver), dialler) in
+            [(dialling, dialled, Dialler::Peer), (dialled, dialling, Dialler::ThisNode)]
+        {
             sender
                 .introduction(*to)
                 .into_iter()
-                .for_each(|it| receiver.deliver_introduction(*from, it));
+                .for_each(|it| receiver.deliver_introduction(*from, it, dialler));
         }
     }
 

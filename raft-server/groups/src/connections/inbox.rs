@@ -5,7 +5,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
+    BootstrapFingerprint, Dialler, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal,
+    SnapshotResponse,
 };
 use raft_core::{Body, GroupId, Identity, LogIndex, Message, NodeId, wire};
 
@@ -145,7 +146,7 @@ impl HostInbox {
         if is_admitted || is_introduction {
             return inbox.deliver(message);
         }
-        inbox.deliver_introduction(message.from, Bytes::new());
+        inbox.deliver_introduction(message.from, Bytes::new(), Dialler::Peer);
         if matches!(message.body(), Body::PreVote(_) | Body::RequestVote(_)) {
             refuse(watcher, &message, PeerRefusal::NotAPeer);
         }

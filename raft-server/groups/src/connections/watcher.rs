@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use raft_core::ports::Dialler;
 use raft_core::{GroupId, Identity, Membership, NodeId};
 
 use super::liveness::Liveness;
@@ -210,7 +211,7 @@ impl Watcher {
             let _ = self.wires.send_note(leader, &Note::Absent(group, point));
             // A leader that rests sends nothing that a successor would answer, and would count on its predecessor.
             if let Some(inbox) = self.slots.get(group).as_ref().and_then(|slot| slot.inbox.get()) {
-                inbox.deliver_introduction(leader, Bytes::new());
+                inbox.deliver_introduction(leader, Bytes::new(), Dialler::Peer);
             }
         }
     }

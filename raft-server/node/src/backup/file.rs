@@ -10,6 +10,7 @@ use raft_storage::{SnapshotFileWriter, open_snapshot_file};
 
 use super::error::BackupError;
 use crate::capture::CapturedState;
+use crate::history::replaced;
 use crate::source_io::SourceReader;
 
 /// Bytes that are read from a captured state at a time.
@@ -52,8 +53,8 @@ impl CapturedState {
 }
 
 impl BackupWriter {
-    /// Begins the file for the state after the entry `last`. It gets no record: that belongs to the saved history, and
-    /// releases up to 0.1.2 could not read it.
+    /// Begins the file for the state after the entry `last`. The record of the membership belongs to the saved history, and is
+    /// left out. Only a [salvaged](crate::Survivor) state names the history that its restore replaces.
     ///
     /// # Errors
     /// Those of [`check_new`](Self::check_new), and when the disk fails.
@@ -63,7 +64,8 @@ impl BackupWriter {
         (index, membership): (LogIndex, Membership),
     ) -> Result<Self, BackupError> {
         Self::check_new(path)?;
-        let file = SnapshotFileWriter::create(path, last, (index, membership.without_record()));
+        let file =
+            SnapshotFileWriter::create(path, last, (index, replaced::for_backup(membership)));
         let file = file.map_err(|error| BackupError::file(path, &error))?;
         Ok(Self { file, path: path.to_owned() })
     }

@@ -13,7 +13,7 @@ use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore, OpenError};
 
 use super::error::BackupError;
 use crate::capture::CapturedState;
-use crate::history::HistoryId;
+use crate::history::{HistoryId, replaced};
 use crate::snapshot_error::SnapshotRequestError;
 use crate::witness::is_witness_store;
 
@@ -23,8 +23,8 @@ const BATCH_BYTES: u64 = 1 << 20;
 /// The data of a stopped member whose cluster has lost its quorum for good. Its methods block.
 ///
 /// To recover, [`salvage`](Self::salvage) the survivor with the highest [`last`](Self::last), and restore the result
-/// into empty stores with [`NewCluster::from_backup`](crate::NewCluster::from_backup). That begins a new history, which
-/// refuses the old members. The data of the survivor is not changed.
+/// into empty stores with [`NewCluster::from_backup`](crate::NewCluster::from_backup). That begins a new history. Old members
+/// that reach it [stop](crate::LeftBehind). The data of the survivor is not changed.
 ///
 /// Writes that only the lost members had are lost.
 pub struct Survivor {
@@ -125,7 +125,7 @@ impl Survivor {
         }
         let last = self.last();
         let has_data = self.has_data();
-        let membership = self.recovered.memberships.pop().filter(|_| has_data);
+        let membership = self.recovered.memberships.last().cloned().filter(|_| has_data);
         let (index, membership) = membership.ok_or(BackupError::NoData)?;
         if let used @ LogIndex(1..) = scratch.applied()? {
             return Err(BackupError::ScratchNotEmpty(used));
@@ -136,7 +136,8 @@ impl Survivor {
             applied = self.apply_batch(applied.index.next(), last.index, &mut scratch)?;
         }
         let source = Box::new(Salvaged { source: scratch.capture()?, _machine: scratch });
-        Ok(CapturedState { last, membership: (index, membership.without_record()), source })
+        let membership = (index, replaced::salvaged(&self.recovered, membership));
+        Ok(CapturedState { last, membership, source })
     }
 
     /// Whether the log has more than a bootstrap writes, and than leaders append by themselves.

@@ -65,6 +65,7 @@ pub(super) fn of_stop(reason: &StopReason) -> Note {
             format!("its release cannot apply entry {index}")
         }
         StopReason::Yielded(_) => "it yielded to another history".into(),
+        StopReason::LeftBehind(_) => "a recovery has left it behind".into(),
         StopReason::Panicked { part, .. } => format!("its {part} panicked"),
     })
 }

@@ -10,7 +10,6 @@ use super::next_batch::Backlog;
 use super::review::InReview;
 use super::state::Driver;
 use super::surroundings::surroundings;
-use crate::error::StopReason;
 use crate::life::Surroundings;
 use crate::mailbox::{Arrivals, QueuedMembershipChange};
 
@@ -74,8 +73,8 @@ impl Driver {
     pub(super) fn step_life(&mut self, review: InReview, arrivals: &mut Arrivals) {
         self.end_adoption();
         let around: Surroundings<'_> = surroundings!(self);
-        for (from, introduction) in arrivals.introductions.drain(..) {
-            self.life.receive_refused(from, &introduction, around);
+        for (from, introduction, dialler) in arrivals.introductions.drain(..) {
+            self.life.receive_refused(from, &introduction, dialler, around);
         }
         if mem::take(&mut arrivals.confirms_history) {
             self.life.confirm(around);
@@ -109,8 +108,8 @@ impl Driver {
             Some(queued) => arrivals.membership_changes.insert(0, queued),
             None => {}
         }
-        if let Some(yielded) = self.life.yielded.take() {
-            arrivals.failure.get_or_insert(StopReason::Yielded(yielded));
+        if let Some(retirement) = self.life.retirement.take() {
+            arrivals.failure.get_or_insert_with(|| retirement.into());
         }
         if self.life.takes_first_campaign(&self.core) {
             self.step(Input::Campaign);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::HardState;
-use raft_core::{Entries, Input, Persist, PersistId, RequestId};
+use raft_core::{BrokenMark, Entries, Input, Persist, PersistId, RequestId};
 
 use super::state::Driver;
 use super::stored_commit::StoredCommit;
@@ -62,9 +62,13 @@ impl Driver {
         }
     }
 
+    pub(super) fn store_hard_state(&mut self) {
+        self.store_with_mark(None);
+    }
+
     /// The change follows all persists of the core, so the log has the entry, and term and vote are those of the last
     /// persist. It repeats the number of that persist: its report tells the core nothing new.
-    pub(super) fn store_hard_state(&mut self) {
+    pub(super) fn store_with_mark(&mut self, broken: Option<BrokenMark>) {
         let (term, voted_for) = (self.core.term(), self.core.voted_for());
         let commit = self.core.commit_index();
         let persist = Persist {
@@ -73,7 +77,7 @@ impl Driver {
             reset: None,
             truncate_from: None,
             entries: Entries::new(),
-            broken: None,
+            broken,
         };
         self.stored_commit.on_persist(&persist);
         self.stored_commit.own_write.begin(self.counters.persists.get(), self.now);

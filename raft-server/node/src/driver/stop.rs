@@ -54,6 +54,9 @@ impl Driver {
             self.store_commit();
             self.threads.submit();
             self.threads.submit_to_applier();
+        } else if let Some(retirement) = reason.retirement() {
+            self.store_with_mark(Some(retirement.mark()));
+            self.threads.submit();
         }
         let left_behind = self.threads.finish().await;
         let mut remaining = self.shared.mailbox.close();

@@ -1,9 +1,11 @@
 //! What a program asks about the history of its node.
 
+use raft_core::NodeId;
 use tokio::sync::watch;
 
 use super::node_handle::NodeHandle;
-use crate::history::HistoryStatus;
+use crate::error::StopReason;
+use crate::history::{HistoryStatus, LeftBehind};
 
 /// The history.
 impl NodeHandle {
@@ -23,5 +25,13 @@ impl NodeHandle {
     /// members once the leader has recorded it.
     pub fn confirm_history(&self) {
         self.shared().mailbox.post(|arrivals| arrivals.confirms_history = true);
+    }
+
+    /// Stops the node as [`LeftBehind`], for a program that has its own proof of that. No effect without an identity.
+    #[doc(hidden)]
+    pub fn stop_as_left_behind(&self, peer: NodeId) {
+        if let Some(history) = self.history_now().id {
+            self.shared().mailbox.fail(StopReason::LeftBehind(LeftBehind { history, peer }));
+        }
     }
 }

@@ -3,9 +3,12 @@
 pub(crate) mod origin;
 pub(crate) mod record;
 pub(crate) mod repair;
+pub(crate) mod replaced;
+mod retirement;
 mod status;
 
 pub use origin::Origin;
 pub use record::{Agreement, HistoryId};
 pub use repair::{RepairObstacle, RepairState};
-pub use status::{Conflict, HistoryStatus, Removal, ReplacedState, Yielded};
+pub use retirement::{LeftBehind, Retirement, Yielded};
+pub use status::{Conflict, HistoryStatus, Removal, ReplacedState};

@@ -15,7 +15,10 @@ use super::repair::{RepairObstacle, RepairState};
 pub struct HistoryStatus {
     /// Its identity, once this node knows that it is committed. A cluster has none while a member runs release 0.1.2.
     pub id: Option<HistoryId>,
-    /// Whether no peer can make this node [yield](Yielded).
+    /// The identities of the histories that recoveries have replaced by this one, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<HistoryId>,
+    /// Whether no peer can make this node [yield](crate::Yielded).
     pub is_established: bool,
     /// The peers with which this node exchanges nothing, although they were recently in contact. Alert on it.
     pub others: BTreeMap<NodeId, Conflict>,
@@ -73,22 +76,6 @@ pub struct ReplacedState {
     pub leader: NodeId,
     /// Where its own state is [kept](raft_core::ports::SnapshotStore::set_aside); `None` if its store keeps no copy.
     pub kept_at: Option<String>,
-}
-
-/// A node has stopped, because its young history was begun by accident: a peer of another history knows an earlier
-/// incarnation of it. Its data is unchanged.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "this node began history {history} after it had lost its data, and node {peer} still belongs to the cluster that it \
-     was a member of. Keep its data directory: that may hold acknowledged writes. To return to that cluster, start the node \
-     with an empty directory, and replace the member. To go on with this history instead, confirm it at the next start"
-)]
-#[non_exhaustive]
-pub struct Yielded {
-    /// The history that has yielded. [`NodeBuilder::confirm_history`](crate::NodeBuilder::confirm_history) takes it.
-    pub history: HistoryId,
-    /// The peer.
-    pub peer: NodeId,
 }
 
 impl fmt::Display for Conflict {

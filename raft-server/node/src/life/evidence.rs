@@ -1,4 +1,5 @@
-//! What the introductions of its peers prove about a node: that it has lost its data, has to yield, or was removed.
+//! What the introductions of its peers prove about a node: that it has lost its data, has to yield, was left behind, or
+//! was removed.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::introduction::Introduction;
 use super::own::{Own, address_in, has_no_commands};
 use super::standing::Standing;
 use crate::history::record::HistoryId;
-use crate::history::{Conflict, Removal, Yielded};
+use crate::history::{Conflict, LeftBehind, Removal, Yielded};
 
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
@@ -113,6 +114,15 @@ impl Evidence {
         let proof = versions.find(|&version| named_at.is_some_and(|it| it < version));
         self.removal = proof.map(|version| Removal { version, incarnation });
     }
+}
+
+/// Whether this peer is a member that a recovery has taken into a later history. A node that joins such a history replays the
+/// earlier one first, and is pinned only afterwards.
+pub(super) fn left_behind_by(peer: &Introduction, own: &Own) -> Option<LeftBehind> {
+    let (this, theirs, id) = (&own.description, &peer.sender, own.id()?);
+    let is_member = own.committed.as_ref().is_some_and(|it| it.1.contains(theirs.node));
+    (this.is_pinned && is_member && theirs.cluster == this.cluster && theirs.was_recovered_from(id))
+        .then_some(LeftBehind { history: HistoryId(id), peer: theirs.node })
 }
 
 /// Whether a committed membership of the peer has an earlier incarnation of this node. Any incarnation counts for a founder that

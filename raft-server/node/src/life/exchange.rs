@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use raft_core::ports::Dialler;
 use raft_core::{
     Body, Incarnation, LogId, LogIndex, MembershipRefusal, Message, NodeId, RoleKind, Term,
 };
 
+use super::evidence::left_behind_by;
 use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
 use super::introduction::{self, Introduction, Kind, Occasion};
 use super::node_life::{Life, Surroundings};
 use super::own::position;
 use super::standing::Standing;
-use crate::history::Origin;
+use crate::history::{Origin, Retirement};
 
 /// A peer of an earlier release is asked again after so many election timeouts. After an upgrade it asks by itself.
 const EARLIER_RELEASE_PAUSE: u32 = 100;
@@ -40,6 +42,7 @@ impl Life {
             Kind::Raft if self.known.options.stands_in.is_some() => {}
             Kind::Raft => return self.admit(message, around),
             Kind::Introduction(Some(introduction)) => {
+                self.weigh_recovery(message.from, &introduction);
                 self.on_introduction(message.from, introduction, Way::Message, around);
             }
             Kind::ProbeResponse => {
@@ -54,10 +57,20 @@ impl Life {
     }
 
     /// Takes what a transport has passed on with a refusal. Without an introduction in it, the peer is asked for one.
-    pub(crate) fn receive_refused(&mut self, from: NodeId, bytes: &[u8], around: Surroundings<'_>) {
+    pub(crate) fn receive_refused(
+        &mut self,
+        from: NodeId,
+        bytes: &[u8],
+        dialler: Dialler,
+        around: Surroundings<'_>,
+    ) {
         match Introduction::decode(bytes) {
             _ if !self.has_history => {}
             Some(introduction) => {
+                // A copy of a member's data that was recovered elsewhere, as in a drill, may dial this node. It ends nothing.
+                if dialler == Dialler::ThisNode {
+                    self.weigh_recovery(from, &introduction);
+                }
                 self.on_introduction(from, Box::new(introduction), Way::Refusal, around)
             }
             None => self.ask_each([from], around.core.election_timeout_min(), around),
@@ -229,6 +242,12 @@ impl Life {
                 self.compare_state(message, around)
             }
             Passage::Open | Passage::Unchecked => Some(message),
+        }
+    }
+
+    fn weigh_recovery(&mut self, from: NodeId, introduction: &Introduction) {
+        if let Some(left) = left_behind_by(introduction, &self.own).filter(|it| it.peer == from) {
+            self.retirement = Some(Retirement::LeftBehind(left));
         }
     }
 

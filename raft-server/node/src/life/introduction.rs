@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::repair_request::RepairNotes;
 use crate::history::Origin;
-use crate::history::record::{History, HistoryId};
+use crate::history::record::History;
 
 /// No leader has this term, so a core ignores commands that are forwarded in it, and rejects appends.
 const NO_TERM: Term = Term(0);
@@ -52,6 +52,27 @@ pub(super) struct Description {
     pub(super) first_state: Option<u64>,
     pub(super) supports: Vec<(String, u64)>,
     pub(super) is_witness: bool,
+    /// Appended after the notes on repairs, unless it is empty.
+    #[serde(skip)]
+    pub(super) additions: Additions,
+}
+
+/// The part of a description that a node of release 0.1.4 does not send, and ignores.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Additions {
+    /// At a node that is bound: the identities that its history replaces, and that were never in its log.
+    pub(super) replaces: Vec<u64>,
+}
+
+impl Description {
+    /// Whether its history is committed, and a recovery has begun it in place of this one.
+    pub(super) fn was_recovered_from(&self, id: u64) -> bool {
+        let replaces = |history: &History| {
+            history.id != id
+                && (history.earlier.contains(&id) || self.additions.replaces.contains(&id))
+        };
+        self.is_bound && self.history.as_ref().is_some_and(replaces)
+    }
 }
 
 /// The end of a log.
@@ -146,7 +167,9 @@ impl Kind {
 
 impl Introduction {
     pub(super) fn encode(&self) -> Bytes {
-        let encoded = if self.repair == RepairNotes::default() {
+        let encoded = if self.sender.additions != Additions::default() {
+            postcard::to_allocvec(&(self, self.repair, &self.sender.additions))
+        } else if self.repair == RepairNotes::default() {
             postcard::to_allocvec(self)
         } else {
             postcard::to_allocvec(&(self, self.repair))
@@ -156,8 +179,13 @@ impl Introduction {
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let fits = bytes.len() <= raft_core::ports::INTRODUCTION_BYTES_MAX;
-        let (introduction, rest) = fits.then(|| postcard::take_from_bytes(bytes).ok())??;
-        Some(Self { repair: postcard::from_bytes(rest).unwrap_or_default(), ..introduction })
+        let (mut introduction, rest): (Self, _) =
+            fits.then(|| postcard::take_from_bytes(bytes).ok())??;
+        if let Ok((repair, rest)) = postcard::take_from_bytes(rest) {
+            introduction.repair = repair;
+            introduction.sender.additions = postcard::from_bytes(rest).unwrap_or_default();
+        }
+        Some(introduction)
     }
 
     /// As the body of a message.
@@ -195,23 +223,6 @@ pub fn has_other_token(introduction: &[u8], token: &str) -> bool {
         .is_some_and(|it| it != hash(token))
 }
 
-/// Whether an [introduction](raft_core::ports::Inbox::introduction) comes from this node of this cluster, and states a
-/// committed history that a recovery has begun from `history`. A member that is still in `history` was left behind.
-#[must_use]
-pub fn was_recovered_from(
-    introduction: &[u8],
-    (cluster, node): (ClusterId, NodeId),
-    history: HistoryId,
-) -> bool {
-    Introduction::decode(introduction).is_some_and(|Introduction { sender, .. }| {
-        (sender.cluster, sender.node) == (cluster, node)
-            && sender.is_bound
-            && sender
-                .history
-                .is_some_and(|it| it.id != history.0 && it.earlier.contains(&history.0))
-    })
-}
-
 /// The same number in every release.
 pub(crate) fn hash(text: &str) -> u64 {
     BootstrapFingerprint(0xcbf2_9ce4_8422_2325).with(text.as_bytes()).0
@@ -241,6 +252,7 @@ pub(super) mod tests {
             first_state: None,
             supports: Vec::new(),
             is_witness: false,
+            additions: Additions::default(),
         };
         Introduction {
             sender,
@@ -265,16 +277,15 @@ pub(super) mod tests {
         let mut recovered = founder(1);
         recovered.sender.history =
             Some(History { id: 30, index: LogIndex(9), earlier: vec![20, 10] });
-        let holds = |it: &Introduction, cluster, node, history| {
-            was_recovered_from(&it.encode(), (ClusterId(cluster), NodeId(node)), HistoryId(history))
+        recovered.sender.additions.replaces = vec![5];
+        let holds = |it: &Introduction, history| {
+            Introduction::decode(&it.encode()).unwrap().sender.was_recovered_from(history)
         };
-        assert!(!holds(&recovered, 7, 1, 20), "its history is not committed");
+        assert!(!holds(&recovered, 20), "its history is not committed");
         recovered.sender.is_bound = true;
-        assert!(holds(&recovered, 7, 1, 20) && holds(&recovered, 7, 1, 10));
-        assert!(!holds(&recovered, 7, 1, 30), "both are in one history");
-        assert!(!holds(&recovered, 7, 1, 31), "they were recovered separately, or restored");
-        assert!(!holds(&recovered, 8, 1, 20) && !holds(&recovered, 7, 2, 20));
-        assert!(!was_recovered_from(&[], (ClusterId(7), NodeId(1)), HistoryId(20)), "0.1.2");
+        assert!(holds(&recovered, 20) && holds(&recovered, 10) && holds(&recovered, 5));
+        assert!(!holds(&recovered, 30), "both are in one history");
+        assert!(!holds(&recovered, 31), "they were recovered separately, or restored");
     }
 
     #[test]
@@ -297,6 +308,10 @@ pub(super) mod tests {
             request: Some(Request::SetAside(most)),
             answer: Some(Answer::Agreed(Incarnation(most))),
         };
+        assert_eq!(Introduction::decode(&longest.encode()).as_ref(), Some(&longest));
+        // A node that is bound has no tail.
+        (longest.position.tail, longest.sender.additions.replaces) =
+            (Vec::new(), vec![most; EARLIER_MAX]);
         assert_eq!(Introduction::decode(&longest.encode()), Some(longest));
     }
 }

@@ -1,5 +1,5 @@
-//! The life cycle of a cluster: which history a node belongs to, with whom it may talk, when it yields, and when it was
-//! removed. Single nodes, the groups of a host and the server all leave these decisions to this module.
+//! The life cycle of a cluster: which history a node belongs to, with whom it may talk, when it yields or is left behind,
+//! and when it was removed. Single nodes, the groups of a host and the server all leave these decisions to this module.
 //!
 //! [`Life`] stands between the core and the transport. It keeps the introduction of each peer in a
 //! gate, judges it, and draws conclusions about this node. At a leader it
@@ -23,7 +23,7 @@ mod search;
 mod standing;
 
 pub(crate) use introduction::hash;
-pub use introduction::{Occasion, has_other_token, was_recovered_from};
+pub use introduction::{Occasion, has_other_token};
 pub(crate) use node_life::{Life, Surroundings};
 pub(crate) use options::LifeOptions;
 pub(crate) use porter::Porter;

@@ -20,7 +20,7 @@ use super::repairs::Repairs;
 use super::search::Search;
 use super::standing::{Judge, Standing};
 use crate::history::record::{Agreement, HistoryId};
-use crate::history::{Conflict, HistoryStatus, Removal, ReplacedState, Yielded};
+use crate::history::{Conflict, HistoryStatus, Removal, ReplacedState, Retirement};
 use crate::mailbox::QueuedMembershipChange;
 use crate::prefetch::prefetch;
 use crate::shared::Shared;
@@ -55,7 +55,8 @@ pub(crate) struct Life {
     established_at: Option<Timestamp>,
     /// When the oldest conflict is reported no longer.
     conflict_ends_at: Option<Timestamp>,
-    pub(crate) yielded: Option<Yielded>,
+    /// Set when the node has to stop for good.
+    pub(crate) retirement: Option<Retirement>,
 }
 
 /// The parts of a driver that the life cycle uses.
@@ -93,10 +94,20 @@ impl Life {
             listens_until: None,
             established_at: None,
             conflict_ends_at: None,
-            yielded: None,
+            retirement: None,
         };
         life.brief_porter();
         life
+    }
+
+    /// Refuses the start if the mark of the log still holds. A recovery of this node ends it, and a confirmation ends a yield.
+    pub(crate) fn check_start(&self, marked: Option<Retirement>) -> Result<(), Retirement> {
+        let is_own = |history: HistoryId| self.own.id() == Some(history.0);
+        let holds = |retirement: &Retirement| match retirement {
+            Retirement::Yielded(it) => is_own(it.history) && !self.own.description.is_established,
+            Retirement::LeftBehind(it) => is_own(it.history),
+        };
+        marked.filter(holds).map_or(Ok(()), Err)
     }
 
     pub(crate) fn porter(&self) -> Arc<Porter> {
@@ -382,7 +393,7 @@ impl Life {
             return self.confirm(around);
         }
         if let Some(Verdict::Yields(yielded)) = verdict {
-            self.yielded = Some(yielded);
+            self.retirement.get_or_insert(Retirement::Yielded(yielded));
         }
         let is_young = own.description.is_bound && !own.description.is_established;
         let after = around.now.after(self.known.options.established_after);
@@ -423,6 +434,7 @@ impl Life {
         let committed = own.committed.as_ref().and_then(|it| it.1.record());
         let status = HistoryStatus {
             id: own.id().filter(|_| own.description.is_bound).map(HistoryId),
+            replaces: own.replaced_identities(),
             is_established: own.description.is_established,
             others: conflicts.into_iter().map(|(peer, conflict)| (peer.node, conflict)).collect(),
             removal: self.evidence.removal,

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use raft_core::{LogId, LogIndex, Membership, Node, NodeId, Term};
 
-use super::introduction::{Description, Introduction, Member, Position, Regard, hash};
+use super::introduction::{Additions, Description, Introduction, Member, Position, Regard, hash};
 use super::options::LifeOptions;
 use super::repair_request::{Answer, RepairNotes, Request};
-use crate::history::Origin;
-use crate::history::record::{Agreement, EARLIER_MAX, Recorded};
+use crate::history::record::{Agreement, EARLIER_MAX, HistoryId, Recorded};
+use crate::history::{Origin, replaced};
 
 /// The terms in the tail of an introduction.
 pub(super) const TAIL_MAX: usize = 8;
@@ -67,12 +67,14 @@ impl Own {
             it.is_established || options.confirmed.is_some_and(|id| id.0 == it.history.id)
         });
         let pinned = committed.as_ref().and_then(|it| it.1.incarnation(identity.node));
+        let is_bound = recorded.as_ref().is_some_and(|it| it.history.index <= commit);
+        let replaces = if is_bound { replaced::replaced_by(&membership) } else { Vec::new() };
         let description = Description {
             cluster: identity.cluster,
             node: identity.node,
             incarnation: identity.incarnation,
             history: recorded.as_ref().map(|it| it.history.clone()),
-            is_bound: recorded.as_ref().is_some_and(|it| it.history.index <= commit),
+            is_bound,
             is_established: is_established || known.is_confirmed,
             is_pinned: pinned == Some(identity.incarnation),
             is_unused: is_unused(core),
@@ -85,6 +87,7 @@ impl Own {
             first_state: known.first_state.or_else(|| recorded.as_ref()?.first_state),
             supports: options.supports.clone().into_iter().collect(),
             is_witness: core.config().is_witness(),
+            additions: Additions { replaces: replaces.into_iter().map(|it| it.0).collect() },
         };
         let own = (identity.node, identity.incarnation);
         let of_member = || Request::of_member(own, &membership, description.is_pinned);
@@ -137,6 +140,15 @@ impl Own {
         let answer = committed.and_then(|it| Answer::about(to, &it.1));
         let repair = RepairNotes { request: self.repair_request, answer };
         Introduction { sender, position, receiver, refuses: false, wants_answer: false, repair }
+    }
+
+    /// The histories that recoveries have replaced by that of this node, which may have no identity yet.
+    pub(super) fn replaced_identities(&self) -> Vec<HistoryId> {
+        let in_log = match &self.description.history {
+            Some(history) => history.earlier.clone(),
+            None => self.earlier_identities(),
+        };
+        in_log.into_iter().map(HistoryId).chain(replaced::replaced_by(&self.in_force.1)).collect()
     }
 
     /// The identities in the log, for a history that begins after them.

@@ -23,7 +23,11 @@ pub(super) fn state_of(own: &Own, gate: &Gate) -> Option<RepairState> {
             |peer: &&Introduction| peer.sender.history.as_ref().is_some_and(|it| it.id == history);
         let bound = || peers().filter(|it| it.sender.is_bound);
         let agreed = Some(Answer::Agreed(this.incarnation));
-        return Some(if bound().filter(is_own).any(|it| it.repair.answer == agreed) {
+        // Members that have not learned of a recovery may still agree. The data may be the last copy of their writes.
+        let is_left_behind = peers().any(|it| it.sender.was_recovered_from(history));
+        return Some(if is_left_behind {
+            RepairState::Blocked(RepairObstacle::OtherHistory)
+        } else if bound().filter(is_own).any(|it| it.repair.answer == agreed) {
             RepairState::Agreed
         } else if bound().next().is_some() && !bound().any(|it| is_own(&it)) {
             RepairState::Blocked(RepairObstacle::OtherHistory)

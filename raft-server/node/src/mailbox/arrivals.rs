@@ -1,7 +1,7 @@
 //! What the driver takes from the mailbox in one cycle.
 
 use bytes::Bytes;
-use raft_core::ports::{QueryError, StateDigest};
+use raft_core::ports::{Dialler, QueryError, StateDigest};
 use raft_core::recording::Recording;
 use raft_core::{
     ApplyFailure, Body, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
@@ -45,7 +45,7 @@ pub(crate) struct Arrivals {
     /// From the hosts of peers.
     pub(crate) host_messages: Vec<(NodeId, Bytes)>,
     /// What transports have passed on with refusals.
-    pub(crate) introductions: Vec<(NodeId, Bytes)>,
+    pub(crate) introductions: Vec<(NodeId, Bytes, Dialler)>,
     /// Whether a caller has confirmed the history.
     pub(crate) confirms_history: bool,
     /// The host messages that concern snapshots, once they are decoded.

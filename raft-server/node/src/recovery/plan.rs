@@ -55,6 +55,12 @@ pub enum Objection {
         /// The entry and the failure.
         reason: String,
     },
+    /// This node knows that another member was recovered without it.
+    #[error(
+        "node {0} was recovered without this node, and a second recovery would let two clusters accept writes: add this \
+         node to that cluster, or stop that cluster for good"
+    )]
+    AlreadyRecovered(u64),
     /// A report is of another cluster.
     #[error("the report of node {node} is of cluster {cluster}, this directory is of {own}")]
     OtherCluster {
@@ -175,7 +181,10 @@ impl Objection {
     fn can_be_overridden(&self, survivors: &BTreeSet<u64>) -> bool {
         match self {
             Self::Contradicted { by, .. } => !survivors.contains(by),
-            Self::QuorumExists { .. } | Self::Behind { .. } | Self::WitnessAhead { .. } => true,
+            Self::QuorumExists { .. }
+            | Self::Behind { .. }
+            | Self::WitnessAhead { .. }
+            | Self::AlreadyRecovered(_) => true,
             Self::Witness(_)
             | Self::LeftBehind { .. }
             | Self::NoMembership
@@ -228,7 +237,12 @@ impl Plan {
             .max_by_key(|report| (report.last(), report.node))
             .unwrap_or(own);
         let contradictions = all().map(|other| contradiction(leader, other, &members));
-        let objections = [quorum_exists(own, others), behind(own, others, leader)];
+        let recovered = own.left_behind_by.filter(|by| !members.contains(by));
+        let objections = [
+            recovered.map(Objection::AlreadyRecovered),
+            quorum_exists(own, others),
+            behind(own, others, leader),
+        ];
         let refused = |it: &Objection| force == Force::No || !it.can_be_overridden(&members);
         if let Some(objection) =
             objections.into_iter().chain(contradictions).flatten().find(refused)
@@ -406,6 +420,7 @@ mod tests {
             outgoing: Vec::new(),
             learners: Vec::new(),
             broken: None,
+            left_behind_by: None,
             pending: None,
             is_in_operation: false,
             histories: Vec::new(),

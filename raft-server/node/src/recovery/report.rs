@@ -51,6 +51,10 @@ pub struct Report {
     pub learners: Vec<u64>,
     /// Why the log is marked broken, if it is.
     pub broken: Option<String>,
+    /// The member by whose recovery this node knows that it was [left behind](crate::LeftBehind). It is not in the serialized
+    /// form.
+    #[serde(skip)]
+    pub left_behind_by: Option<u64>,
     /// The recovery that was begun here and after which the node has not taken part in a cluster yet. It is not in the
     /// serialized form: pass it on beside that.
     #[serde(skip)]

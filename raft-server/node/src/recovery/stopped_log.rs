@@ -14,7 +14,7 @@ use super::plan::{Force, Objection, Part, Plan, check_reports};
 use super::report::TERMS_SKIPPED;
 use super::report::{PendingRecovery, Report};
 use super::tail::LogTail;
-use crate::history::{HistoryId, Origin};
+use crate::history::{HistoryId, Origin, Retirement};
 use crate::witness::MARKER;
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
@@ -229,6 +229,15 @@ fn report(
     let ids = |set: &BTreeSet<NodeId>| set.iter().map(|id| id.get()).collect();
     let pending = pending(mark, recovered);
     let commit = hard_state.commit.max(recovered.base.index);
+    let histories = HistoryId::all_in(recovered);
+    let retirement = recovered.broken.as_ref().and_then(Retirement::read);
+    let failed = recovered.broken.as_ref().filter(|_| retirement.is_none());
+    let left_behind_by = match retirement {
+        Some(Retirement::LeftBehind(it)) if histories.first() == Some(&it.history) => {
+            Some(it.peer.get())
+        }
+        Some(Retirement::LeftBehind(_) | Retirement::Yielded(_)) | None => None,
+    };
     Report {
         format: Report::FORMAT,
         cluster: identity.cluster.to_string(),
@@ -247,10 +256,11 @@ fn report(
         voters: ids(&membership.voters),
         outgoing: ids(&membership.outgoing),
         learners: ids(&membership.learners),
-        broken: recovered.broken.as_ref().map(|it| format!("entry {}: {}", it.index, it.reason)),
+        broken: failed.map(|it| format!("entry {}: {}", it.index, it.reason)),
+        left_behind_by,
         is_in_operation: mark.recovered_at.is_some() && pending.is_none(),
         pending,
-        histories: HistoryId::all_in(recovered),
+        histories,
         tail: LogTail::of(&recovered.terms, commit.max(applied)),
     }
 }

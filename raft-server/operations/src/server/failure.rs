@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_core::RecoveryError;
-use raft_server_node::{RestoreError, StartError, StopReason};
+use raft_server_node::{RestoreError, Retirement, StartError, StopReason};
 use raft_server_port::ClientApiError;
 use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::OpenError;
@@ -53,6 +53,8 @@ pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
             Exit::Halted,
             format!("{error}: {PROGRAM} log mark-fixed --data-dir {}", data_dir.display()),
         ),
+        StartError::Yielded(yielded) => retired(Retirement::Yielded(*yielded)),
+        StartError::LeftBehind(left) => retired(Retirement::LeftBehind(*left)),
         StartError::LeaseWithoutClock
         | StartError::Config(_)
         | StartError::Recovery(_)
@@ -76,7 +78,18 @@ pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
     }
 }
 
-/// A start after the node has yielded.
+/// A node that serves its history no more. A restart does not help.
+fn retired(retirement: Retirement) -> Failure {
+    let message = match retirement {
+        Retirement::Yielded(it) => format!("{it}, with RAFT_SERVER_CONFIRM_HISTORY={}", it.history),
+        Retirement::LeftBehind(it) => {
+            format!("{it}: `{PROGRAM} log mark-fixed --data-dir DIRECTORY`")
+        }
+    };
+    Failure::new(Exit::Config, message)
+}
+
+/// A start after the node has yielded under release 0.1.4 or earlier, which record that in the identity file.
 pub(super) fn yielded_before(history: raft_server_node::HistoryId) -> Failure {
     let message = format!(
         "this node began history {history} after it had lost its data, and has yielded to the cluster that it was a \
@@ -89,15 +102,10 @@ pub(super) fn yielded_before(history: raft_server_node::HistoryId) -> Failure {
 
 /// A node that has stopped by itself.
 pub(super) fn stop_failure(reason: &StopReason) -> Failure {
+    if let Some(retirement) = reason.retirement() {
+        return retired(retirement).context("the node has stopped");
+    }
     let exit = match reason {
-        // A restart does not help.
-        StopReason::Yielded(yielded) => {
-            let setting = format!("RAFT_SERVER_CONFIRM_HISTORY={}", yielded.history);
-            return Failure::new(
-                Exit::Config,
-                format!("the node has stopped: {yielded}, with {setting}"),
-            );
-        }
         StopReason::Storage(_)
         | StopReason::StateMachineStorage(_)
         | StopReason::Restore { .. } => Exit::Storage,

@@ -17,7 +17,6 @@ use super::failure::stop_failure;
 use super::tasks::Tasks;
 use super::{bootstrap_request, left_behind, membership_watch, repair};
 use crate::config::{Config, ProgramKind};
-use crate::data::node_record::NodeRecord;
 use crate::http::{Watched, probe};
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
@@ -44,7 +43,7 @@ pub struct Running {
     pub(crate) program_tasks: Tasks,
     /// The console does not own it.
     pub(crate) watched: Arc<OnceLock<Watched>>,
-    /// How it asks whether a member has forced a new cluster without it; `None` if it goes on regardless.
+    /// How it asks whether a member has forced a new cluster without it on etcd's data; `None` without etcd's flags.
     pub(super) question: Option<MembersQuestion>,
     /// The configuration and the kind of the data, if the node repairs its data directory.
     pub(super) repaired: Option<(Box<Config>, ProgramKind)>,
@@ -131,9 +130,13 @@ impl Running {
             }
             reason = node.stopped() => return Err(self.on_stop(&reason)),
             failure = membership_watch::watch(node.clone(), has_native_port, repaired.is_some()) => {
-                return Err(left_behind::find(question, &node, node.identity()).await.unwrap_or(failure));
+                // A recovery may be the cause, which the node has to record.
+                left_behind::ask(question, &node).await;
+                node.shutdown().await;
+                let reason = node.stopped().await;
+                return Err(if reason.retirement().is_some() { self.on_stop(&reason) } else { failure });
             }
-            failure = left_behind::watch(question, &node, node.identity()) => return Err(failure),
+            never = left_behind::watch(question, &node) => match never {},
             never = supervisor::report_running(&node, node.identity().node, serves) => match never {},
             signal = signals.next() => {
                 tracing::info!(target: TARGET, signal, grace = %Readable(self.grace), "shutting down; a second signal exits at once");
@@ -146,11 +149,9 @@ impl Running {
     }
 
     fn on_stop(&self, reason: &StopReason) -> Failure {
-        if let (StopReason::Yielded(yielded), Some(watched)) = (reason, self.watched.get()) {
-            let mark = |record: &mut NodeRecord| record.yielded = Some(yielded.history.0);
-            if let Err(error) = NodeRecord::update(&watched.about.data_dir, mark) {
-                tracing::error!(target: TARGET, %error, "a restart will not know that this node has yielded");
-            }
+        // The process ends before the tasks of self-repair see the stop.
+        if let Some(watched) = self.watched.get().filter(|_| reason.retirement().is_some()) {
+            repair::forbid(&watched.about.data_dir);
         }
         repair::restart_after_damage(self.repaired.as_ref().map(|it| &*it.0), stop_failure(reason))
     }

@@ -53,6 +53,8 @@ pub(super) fn objection(objection: &Objection) -> String {
         ": run `raft-server log mark-fixed --data-dir DIRECTORY` after its cause is fixed"
     } else if matches!(objection, Objection::QuorumExists { .. }) {
         " with `raft-server members replace`"
+    } else if matches!(objection, Objection::AlreadyRecovered(_)) {
+        " and add --force"
     } else if matches!(objection, Objection::Behind { .. }) {
         ", or name it in --members, too"
     } else {

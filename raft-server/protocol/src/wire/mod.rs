@@ -13,6 +13,7 @@
 mod calls;
 mod frame;
 mod hello;
+mod history;
 mod host;
 mod membership;
 mod message;
@@ -35,6 +36,7 @@ pub use frame::{
 pub use hello::{
     ClientHello, HelloMismatch, PROTOCOL_VERSION, SUPPORTED_VERSIONS, ServerHello, negotiate,
 };
+pub use history::StatedHistory;
 pub use host::{GroupOrder, GroupSelection, HostCall};
 pub use membership::{MemberChange, MemberRole, MembershipMember, MembershipReport};
 pub use message::{

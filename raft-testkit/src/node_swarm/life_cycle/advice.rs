@@ -1,7 +1,7 @@
 //! The operator does what nodes advise, as a script would.
 
 use raft_core::{Incarnation, MembershipChange, RoleKind};
-use raft_server_node::{Exclusion, HistoryId, NodeHandle};
+use raft_server_node::{Exclusion, NodeHandle, Retirement};
 
 use super::directory::Replica;
 use super::operator::Operator;
@@ -12,9 +12,9 @@ impl Operator {
     pub(super) async fn follow_advice(&self) {
         let site = &self.site;
         for member in site.members() {
-            let yielded = site.state().replica(member).yielded.take();
-            if let Some(history) = yielded {
-                self.resume(member, history).await;
+            let retirement = site.state().replica(member).retirement.take();
+            if let Some(retirement) = retirement {
+                self.resume(member, retirement).await;
             }
             self.delete_if_removed(member).await;
             let exclusion = site.handle(member).and_then(|handle| handle.exclusion());
@@ -25,10 +25,13 @@ impl Operator {
         site.check_copies();
     }
 
-    /// A member has yielded: it goes on with its history, or returns to the earlier one without its data.
-    async fn resume(&self, member: Member, history: HistoryId) {
+    /// A member has stopped for good: it goes on with the history that has yielded, or joins the other one without its data.
+    async fn resume(&self, member: Member, retirement: Retirement) {
         let (site, Member { node, group }) = (&self.site, member);
-        if site.shared.one_in(3) {
+        if let Retirement::Yielded(yielded) = retirement
+            && site.shared.one_in(3)
+        {
+            let history = yielded.history;
             site.step(
                 "confirmations after a yield",
                 format_args!("confirms history {history} of {member}"),
@@ -38,10 +41,11 @@ impl Operator {
             site.machines.crash(node);
             return site.start(node).await;
         }
-        site.step(
-            "returns after a yield",
-            format_args!("keeps the data of {member} aside, and starts it empty"),
-        );
+        let kind = match retirement {
+            Retirement::Yielded(_) => "returns after a yield",
+            Retirement::LeftBehind(_) => "returns after a recovery",
+        };
+        site.step(kind, format_args!("keeps the data of {member} aside, and starts it empty"));
         let kept = site.state().place(node).directory.copy();
         site.state().aside.push(kept);
         if let Some(Process::Host(host)) = site.machines.process(node) {

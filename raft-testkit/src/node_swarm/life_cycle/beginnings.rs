@@ -105,9 +105,8 @@ impl Operator {
     /// Makes a cluster of one member from all that its log has, whether or not the others run. Its earlier data is deleted.
     pub(super) async fn recover(&self, member: Member) {
         let site = &self.site;
-        if site.state().replica(member).history.is_none() {
-            return;
-        }
+        let Some((history, _)) = site.state().replica(member).history else { return };
+        site.state().histories.recovered.insert(history);
         site.step("recoveries", format_args!("recovers {member}"));
         let backup = match self.salvage(member).await {
             Ok(_) if site.is_witness(member) => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_core::ports::{LogReader, LogStore, SnapshotSource, SnapshotStore};
 use raft_core::{GroupId, Incarnation, LogId, NodeId, Payload, Recovered};
-use raft_server_node::{BoxError, HistoryId, Removal};
+use raft_server_node::{BoxError, HistoryId, Removal, Retirement};
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 use raft_storage::{MemSnapshotStores, SnapshotStores};
 
@@ -38,8 +38,8 @@ pub(super) struct Replica {
     pub(super) history: Option<(HistoryId, Duration)>,
     /// Whether its latest process has reported that as established.
     pub(super) is_established: bool,
-    /// The history with which its latest process has yielded.
-    pub(super) yielded: Option<HistoryId>,
+    /// Why its latest process has stopped for good, or has not started.
+    pub(super) retirement: Option<Retirement>,
     /// The proof in an event of its host that the operator has not acted on.
     pub(super) proof: Option<Removal>,
 }

@@ -157,6 +157,11 @@ impl Site {
             let missing = format!("{} does not yield to node {}", other.member, one.member.node);
             return Some((YIELD_OR_ALERT, missing));
         }
+        let is_pinned = raft.membership.incarnation(one.member.node) == Some(one.incarnation);
+        if is_pinned && other.history.replaces.contains(&ours) {
+            let missing = format!("{} goes on beside the recovered node {node}", one.member);
+            return Some((YIELD_OR_ALERT, missing));
+        }
         let of = |history| group.iter().filter(move |it| it.history.id == Some(history));
         let alerts = |at, about| {
             of(at).any(|it| of(about).any(|peer| it.history.others.contains_key(&peer.member.node)))

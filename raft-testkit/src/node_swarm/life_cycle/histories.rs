@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_core::{Body, Effect, Input, Message, Node, NodeId};
-use raft_server_node::{HistoryId, HistoryStatus, NodeHandle, Yielded};
+use raft_server_node::{HistoryId, HistoryStatus, LeftBehind, NodeHandle, Yielded};
 use tokio::time::sleep;
 
 use super::duties::YIELD_OR_ALERT;
@@ -29,7 +29,7 @@ impl Site {
             if replica.incarnation.replace(handle.identity().incarnation).is_none() {
                 replica.first_start = replica.last_start;
             }
-            (replica.is_established, replica.yielded) = (false, None);
+            (replica.is_established, replica.retirement) = (false, None);
         }
         // The commit index is stored later than it is known, but no later than the first entry of a client.
         if reports.borrow().id.is_none() && self.has_only_first_state(member) {
@@ -66,7 +66,6 @@ impl Site {
         // An earlier incarnation of the peer may have shown the membership, unless it had gone before.
         let other = Some(state.replica(witness)).filter(|it| it.first_start < started);
         let other = other.and_then(|it| it.history).map(|it| it.0);
-        state.replica(member).yielded = Some(history);
         let is_established = state.replica(member).is_established;
         let ours = state.histories.beginnings_of(history);
         let theirs = other.map_or(&[][..], |other| state.histories.beginnings_of(other));
@@ -81,6 +80,21 @@ impl Site {
         ];
         if let Some((_, reason)) = reasons.into_iter().find(|it| it.0) {
             let observed = format!("{member} yields to node {peer} although {reason}");
+            self.violate(YIELD_OR_ALERT, &observed);
+        }
+    }
+
+    /// Only a history that was recovered is left behind.
+    pub(super) fn on_left_behind(
+        &self,
+        member: Member,
+        LeftBehind { history, peer, .. }: LeftBehind,
+    ) {
+        self.count("members that are left behind");
+        let was_recovered = self.state().histories.recovered.contains(&history);
+        if !was_recovered {
+            let observed =
+                format!("{member} stops for node {peer}, and {history} was never recovered");
             self.violate(YIELD_OR_ALERT, &observed);
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use raft_core::ports::PeerAddress;
 use raft_core::{Config, GroupId, Identity, Membership, NodeId, Settings};
-use raft_server_groups::{GroupHost, HostEvent, HostEvents, Start};
-use raft_server_node::{BoxError, NewCluster, Node, SnapshotOptions, StopReason};
+use raft_server_groups::{GroupError, GroupHost, HostEvent, HostEvents, Start};
+use raft_server_node::{BoxError, NewCluster, Node, SnapshotOptions, StartError, StopReason};
 
 use super::backup::Backup;
 use super::directory::Beginning;
@@ -111,7 +111,14 @@ impl Site {
             Way::Bootstrap(founders, None) => builder.bootstrap(founders),
             Way::Join => builder,
         };
-        let (handle, site) = (builder.start().await?, Arc::clone(self));
+        let (handle, site) = match builder.start().await {
+            Ok(handle) => (handle, Arc::clone(self)),
+            Err(error) => {
+                self.on_refused_start(member, error)?;
+                self.machines.crash(node);
+                return Ok(());
+            }
+        };
         self.watch(member, &handle);
         self.machines.place(node).process = Some(Process::Node(handle.clone()));
         machine.spawn(Box::pin(async move {
@@ -149,8 +156,9 @@ impl Site {
         configuration.confirmed.iter().for_each(|(&group, &it)| host.confirm_history(group, it));
         let site = Arc::clone(self);
         let open = move |it: Identity| Ok(List::new(&site, Member { node, group: it.group }));
-        if let Some((_, error)) = host.recover(open).await.failed.pop() {
-            return Err(error.into());
+        for (group, error) in host.recover(open).await.failed {
+            let GroupError::Start(error) = error else { return Err(error.into()) };
+            self.on_refused_start(Member { node, group }, error)?;
         }
         for group in self.groups().filter(|group| !host.groups().contains(group)) {
             let (member, creation) = (Member { node, group }, creations.remove(&group));
@@ -216,10 +224,24 @@ impl Site {
         }
     }
 
+    /// Only a member that has stopped for good may refuse to start.
+    fn on_refused_start(&self, member: Member, error: StartError) -> Result<(), StartError> {
+        let retirement = error.retirement().ok_or(error)?;
+        self.note(format_args!("({member} does not start: it has yielded, or was left behind)"));
+        self.state().replica(member).retirement = Some(retirement);
+        Ok(())
+    }
+
     fn on_stopped(&self, member: Member, reason: &StopReason) {
+        if let Some(retirement) = reason.retirement() {
+            self.state().replica(member).retirement = Some(retirement);
+        }
         if let StopReason::Yielded(yielded) = reason {
             self.note(format_args!("({member} yields to node {})", yielded.peer));
             self.on_yielded(member, *yielded);
+        } else if let StopReason::LeftBehind(left) = reason {
+            self.note(format_args!("({member} is left behind by node {})", left.peer));
+            self.on_left_behind(member, *left);
         } else if matches!(
             reason,
             StopReason::Panicked { .. } | StopReason::StateMachinePanicked { .. }

@@ -50,6 +50,8 @@ pub(super) struct Histories {
     /// Those of the founders that have reported it.
     pub(super) beginnings: BTreeMap<HistoryId, Vec<Beginning>>,
     pub(super) confirmed: BTreeSet<HistoryId>,
+    /// Those from which a member was salvaged.
+    pub(super) recovered: BTreeSet<HistoryId>,
     /// The last token that was given out.
     pub(super) last_token: u64,
 }

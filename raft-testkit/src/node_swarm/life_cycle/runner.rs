@@ -19,6 +19,7 @@ const EXPECTED: &[&str] = &[
     "creations",
     "deletions",
     "founders without the backup",
+    "members that are left behind",
     "new tokens",
     "old copies",
     "partitions",
@@ -53,7 +54,7 @@ const EXPECTED: &[&str] = &[
 ///
 /// - Histories never mix. Each one is linearizable.
 /// - Of two histories that meet, a young and implicit one yields if the other has an earlier incarnation of its node.
-///   Otherwise both raise an alert.
+///   A member stops when it reaches one that was recovered without it. Otherwise both raise an alert.
 /// - Advice destroys no last copy of an acknowledged write.
 /// - A healthy majority serves within a bound.
 ///

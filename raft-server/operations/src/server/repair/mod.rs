@@ -10,4 +10,4 @@ mod upkeep;
 pub(super) use note::Note;
 pub use steps::lacks_identity;
 pub(super) use steps::{note_damage, replace_damaged, restart_after_damage, until_due};
-pub(super) use upkeep::keep_up;
+pub(super) use upkeep::{forbid, keep_up};

@@ -81,8 +81,13 @@ impl Note {
     /// The data has opened. So a note about other data is removed, and so is one about damage: an operator has turned
     /// self-repair off to try the data again.
     pub(in crate::server) fn remove_outdated(data_dir: &Path) -> Result<(), Failure> {
+        let is_current = Self::read(data_dir).is_some_and(|it| it.damage.is_none());
+        if is_current { Ok(()) } else { Self::remove(data_dir) }
+    }
+
+    pub(super) fn remove(data_dir: &Path) -> Result<(), Failure> {
         let path = file(data_dir).path();
-        if !path.exists() || Self::read(data_dir).is_some_and(|it| it.damage.is_none()) {
+        if !path.exists() {
             return Ok(());
         }
         match fs::remove_file(&path) {

@@ -31,8 +31,21 @@ pub(in crate::server) async fn keep_up(
 ) {
     tokio::join!(
         note_history(&node, &record, &data_dir),
-        delete_predecessors(&node, &data_dir, reserve_bytes)
+        delete_predecessors(&node, &data_dir, reserve_bytes),
+        async {
+            if node.stopped().await.retirement().is_some() {
+                forbid(&data_dir);
+            }
+        }
     );
+}
+
+/// Keeps self-repair away from the data of a node that has yielded or was left behind, also if damage hides that later: it may
+/// be the last copy of acknowledged writes. A node that serves again records its history again.
+pub(in crate::server) fn forbid(data_dir: &Path) {
+    if let Err(error) = Note::remove(data_dir) {
+        tracing::error!(target: TARGET, %error, "self_repair could still set this data aside: turn it off at this node");
+    }
 }
 
 async fn note_history(node: &NodeHandle, record: &NodeRecord, data_dir: &Path) {
