@@ -23,6 +23,11 @@ const MEASURED: Duration = Duration::from_secs(3);
 struct Bucket(u64);
 
 impl StateMachine for Bucket {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

@@ -36,6 +36,10 @@ struct End {
 }
 
 impl Inbox for End {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         self.deliver_all(vec![message]);
     }

@@ -107,6 +107,8 @@ impl Clone for MemLogStore {
 }
 
 impl LogStore for MemLogStore {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.check_usable()?;
         let disk = self.disk();

@@ -93,6 +93,8 @@ impl Clone for MemSnapshotStore {
 }
 
 impl SnapshotStore for MemSnapshotStore {
+    raft_core::without! { set_aside }
+
     fn list(&self) -> Vec<SnapshotMetadata> {
         self.contents().complete.values().map(|(metadata, _)| metadata.clone()).collect()
     }

@@ -22,6 +22,11 @@ impl Counter {
 }
 
 impl StateMachine for Counter {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(self.applied)
     }

@@ -22,6 +22,11 @@ impl DurableCounter {
 }
 
 impl StateMachine for DurableCounter {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         self.with(Counter::applied)
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, NotSent, PeerAddress, Transport};
+use raft_core::ports::{Inbox, MembershipVersions, NotSent, PeerAddress, Transport};
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogIndex, Membership, Message, NodeId};
 use raft_server_groups::{GroupHost, Start};
 use raft_server_node::NodeHandle;
@@ -80,6 +80,8 @@ impl Linked {
 }
 
 impl Transport for Linked {
+    raft_core::without! { certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, message: Message) {
         self.network.messages.fetch_add(1, Ordering::Relaxed);
         if self.passes(&self.network.without_messages, message.to)
@@ -100,6 +102,10 @@ impl Transport for Linked {
     }
 
     fn set_peers(&self, _: &[PeerAddress], _: Option<LogIndex>) {}
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
+    }
 }
 
 pub(crate) struct Hosts {

@@ -9,6 +9,11 @@ use raft_testkit::{Cluster, MemLogStore, RequestHandle};
 struct Echo(u64);
 
 impl StateMachine for Echo {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

@@ -53,6 +53,11 @@ impl Subject for Sum {
 }
 
 impl StateMachine for Sum {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex(self.applied))
     }

@@ -158,6 +158,8 @@ impl MemTransport {
 }
 
 impl Transport for MemTransport {
+    raft_core::without! { certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, message: Message) {
         match self.link_to(message.to) {
             _ if message.from != self.node => {}

@@ -14,6 +14,10 @@
 //!
 //! struct Printer;
 //! impl Inbox for Printer {
+//!     raft_core::without! {
+//!         deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+//!     }
+//!
 //!     fn deliver(&self, message: Message) {
 //!         assert_eq!(message.to, NodeId(2));
 //!     }

@@ -18,6 +18,10 @@ struct Recorder {
 }
 
 impl Inbox for Recorder {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         self.messages.lock().unwrap().push(message.clone());
         if let Some((transport, last)) = self.echo.get()

@@ -39,6 +39,10 @@
 //! struct Printer;
 //!
 //! impl Inbox for Printer {
+//!     raft_core::without! {
+//!         deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+//!     }
+//!
 //!     fn deliver(&self, message: Message) {
 //!         println!("node {} sent {:?}", message.from, message.body());
 //!     }

@@ -18,6 +18,10 @@ const APPEND_BYTES: u64 = 1 << 20;
 struct Arrivals(Mutex<Sender<Message>>);
 
 impl Inbox for Arrivals {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         // Fails after the test has ended.
         let _ = self.0.lock().unwrap().send(message);

@@ -36,6 +36,10 @@ pub(crate) struct Seen {
 }
 
 impl Inbox for Counting {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, _message: Message) {
         self.seen.lock().unwrap().messages += 1;
         self.changed.notify_all();

@@ -27,6 +27,8 @@ enum Event {
 struct Events(mpsc::UnboundedSender<Event>);
 
 impl Inbox for Events {
+    raft_core::without! { bootstrap_fingerprint introduction deliver_introduction }
+
     fn deliver(&self, message: Message) {
         self.0.send(Event::Message(Box::new(message))).unwrap();
     }

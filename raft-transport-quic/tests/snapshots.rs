@@ -40,6 +40,10 @@ impl IncomingSnapshot for Sink {
 }
 
 impl Inbox for Taking {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, _message: Message) {}
 
     fn peer_unreachable(&self, _peer: NodeId) {}

@@ -18,6 +18,10 @@ struct SlowForEntries {
 }
 
 impl Inbox for SlowForEntries {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         if entries_of(&message) > 0 {
             // Fails after the test has ended.

@@ -189,11 +189,9 @@ pub trait LogStore: Send + 'static {
     /// When the disk fails, or `up_to` is after the last entry.
     fn compact(&mut self, up_to: LogId) -> Result<(), StoreError>;
 
-    /// The directory of the store's files; by default `None`. A witness and a host of many groups watch the free space
+    /// The directory of the store's files, if it has any. A witness and a host of many groups watch the free space
     /// there, and keep a file named `RESERVE` in it.
-    fn directory(&self) -> Option<&str> {
-        None
-    }
+    fn directory(&self) -> Option<&str>;
 
     /// Frees disk space that the store keeps only for speed. A witness and a host of many groups call this after each
     /// write while their disk is low on space. The default does nothing.

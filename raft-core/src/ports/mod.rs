@@ -3,6 +3,9 @@
 //! A node calls none of them: its host executes effects with them. All methods are synchronous. The
 //! documentation of each trait states its threads, which calls may overlap, and what is durable on
 //! return.
+//!
+//! A method has a default only if no guard of the node depends on it. A wrapper forwards every method, and a type that needs
+//! none of the guards says so with [`without!`](crate::without).
 
 mod bootstrap_fingerprint;
 mod boxed_state_machine;
@@ -13,6 +16,7 @@ mod snapshot_store;
 mod snapshot_transfer;
 mod state_machine;
 mod transport;
+mod without;
 
 pub use bootstrap_fingerprint::BootstrapFingerprint;
 pub use log_store::{
@@ -35,3 +39,5 @@ pub use transport::{
     ConnectionFailure, Dialler, HOST_MESSAGE_BYTES_MAX, INTRODUCTION_BYTES_MAX, Inbox, NotSent,
     PeerAddress, PeerRefusal, Transport,
 };
+#[doc(hidden)]
+pub use without::for_macros;

@@ -124,14 +124,11 @@ pub trait SnapshotStore: Send + Sync + 'static {
     fn remove(&self, last: LogId) -> Result<(), SnapshotError>;
 
     /// Keeps a copy of this complete snapshot that the store never removes, and returns where: for a state that the one of
-    /// the cluster is about to replace. The default keeps none, and returns `None`.
+    /// the cluster is about to replace. A store in memory keeps none, and returns `None`.
     ///
     /// # Errors
     /// When the disk fails or the snapshot is damaged.
-    fn set_aside(&self, last: LogId) -> Result<Option<String>, SnapshotError> {
-        let _ = last;
-        Ok(None)
-    }
+    fn set_aside(&self, last: LogId) -> Result<Option<String>, SnapshotError>;
 
     /// Removes every complete snapshot whose last entry has a lower index. A store on a disk also removes
     /// what interrupted receptions have left of such snapshots.

@@ -144,6 +144,27 @@ impl From<StorageFailure> for QueryError {
 /// Captures and restores come between two batches only: every
 /// command that was applied is flushed then.
 ///
+/// A machine that wraps another one forwards every method. Any other lists the methods that it does not need in
+/// [`without!`](crate::without). So this wrapper, which would drop membership entries and digests, does not compile:
+///
+/// ```compile_fail,E0046
+/// # use bytes::Bytes;
+/// # use raft_core::ports::*;
+/// # use raft_core::{LogId, LogIndex};
+/// struct Logged<M>(M);
+///
+/// impl<M: StateMachine> StateMachine for Logged<M> {
+///     fn applied(&mut self) -> Result<LogIndex, StorageFailure> { self.0.applied() }
+///     fn apply(&mut self, id: LogId, it: &Bytes) -> Result<Bytes, ApplyError> { self.0.apply(id, it) }
+///     // And likewise durable_applied, flush, query, capture and restore.
+/// #   fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> { self.0.durable_applied() }
+/// #   fn flush(&mut self, id: LogId) -> Result<(), StorageFailure> { self.0.flush(id) }
+/// #   fn query(&mut self, it: &Bytes) -> Result<Bytes, QueryError> { self.0.query(it) }
+/// #   fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> { self.0.capture() }
+/// #   fn restore(&mut self, id: LogId, it: &mut dyn SnapshotSource) -> Result<(), StorageFailure> { self.0.restore(id, it) }
+/// }
+/// ```
+///
 /// # Every call returns
 /// A call may take long: meanwhile the node replicates, votes and leads, but applies nothing. It must
 /// return, and must not wait for
@@ -176,10 +197,8 @@ pub trait StateMachine: Send + 'static {
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure>;
 
     /// For a machine with parts that are ahead of [`StateMachine::applied`] at a start: the entry that they have reached.
-    /// It can be captured only after that entry is applied again. The default is zero.
-    fn replays_to(&self) -> LogIndex {
-        LogIndex::ZERO
-    }
+    /// It can be captured only after that entry is applied again. Zero for every other machine.
+    fn replays_to(&self) -> LogIndex;
 
     /// Whether `apply`, `flush`, `query`, `staged_bytes` and `durable_applied` always return within microseconds: they wait
     /// for no disk, network or lock that is held for long. The task that drives Raft then makes these calls itself for
@@ -202,7 +221,7 @@ pub trait StateMachine: Send + 'static {
     /// have had no effect. [`ApplyError`] states the reaction of the node.
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError>;
 
-    /// Applies a committed membership entry, in order with the commands. The default ignores it.
+    /// Applies a committed membership entry, in order with the commands. A machine whose state has no members ignores it.
     ///
     /// It is not repeated after a restore, so keep what you need in the state. The membership may be joint, or differ
     /// from the last one only in its [record](Membership::record). The founders' membership is no entry, but the first
@@ -214,10 +233,7 @@ pub trait StateMachine: Send + 'static {
         &mut self,
         id: LogId,
         membership: &Membership,
-    ) -> Result<(), StorageFailure> {
-        let _ = (id, membership);
-        Ok(())
-    }
+    ) -> Result<(), StorageFailure>;
 
     /// Ends a batch: every entry up to `applied` was passed to [`StateMachine::apply`] or carries
     /// no command. A durable state machine writes the state and `applied` in one atomic batch. It
@@ -231,10 +247,8 @@ pub trait StateMachine: Send + 'static {
 
     /// The approximate memory of the effects since the last flush that are not written yet, in
     /// bytes. The node flushes early when this exceeds its limit. Called after every command, so it
-    /// must be cheap. Zero, the default, is for a state machine that writes its effects at once.
-    fn staged_bytes(&self) -> u64 {
-        0
-    }
+    /// must be cheap. Zero is for a state machine that writes its effects at once.
+    fn staged_bytes(&self) -> u64;
 
     /// Executes a query on the current state, which it does not change.
     ///
@@ -243,32 +257,26 @@ pub trait StateMachine: Send + 'static {
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError>;
 
     /// A digest of the state at the last flush. Members compare their digests of the same index, which reveals
-    /// a state machine that is not deterministic. The default is `None`: then this is not called again.
+    /// a state machine that is not deterministic. After `None` this is not called again, and nothing is compared.
     ///
     /// No command is applied during the call. For a large state keep a running digest, such as the XOR of the
     /// hashes of all records.
     ///
     /// # Errors
     /// When the state cannot be read: the node stops.
-    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        Ok(None)
-    }
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure>;
 
     /// A digest of the state before the first command. It reveals members that begin with different states.
-    /// Called at most once. The default is [`StateMachine::state_digest`].
+    /// Called at most once. Most machines return their [`StateMachine::state_digest`].
     ///
     /// # Errors
     /// When the state cannot be read: the node stops.
-    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        self.state_digest()
-    }
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure>;
 
     /// Gives the state machine a sink for digests that take too long for [`StateMachine::state_digest`], such as those
     /// that read a disk. It begins one while it applies a command that asks for it, so that all members do so at the same
-    /// index. They are compared like the others. Called once, before the first command. The default drops the sink.
-    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
-        drop(sink);
-    }
+    /// index. They are compared like the others. Called once, before the first command. Most machines drop the sink.
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>);
 
     /// Captures the state at the last flush or restore for a snapshot (Raft §7). Returns quickly,
     /// because no command is applied meanwhile: it fixes the state, and the returned source reads it
@@ -303,16 +311,14 @@ pub trait StateMachine: Send + 'static {
         self.capture()
     }
 
-    /// Returns how a captured state is checked before this node accepts a snapshot from another one. `None`,
-    /// the default, accepts every state.
+    /// Returns how a captured state is checked before this node accepts a snapshot from another one. `None`
+    /// accepts every state.
     ///
     /// A node resets its log to a snapshot that it accepts. If [`StateMachine::restore`] cannot read the
     /// state then, because a later release has captured it, the node stops and cannot start again. So
     /// return a check if the format of captured states has a version. Called once, at the start, after
     /// [`StateMachine::applied`].
-    fn state_check(&self) -> Option<StateCheck> {
-        None
-    }
+    fn state_check(&self) -> Option<StateCheck>;
 
     /// Replaces the whole state by a captured one. `applied` is the entry at which it was captured,
     /// perhaps on another node and by another release; entries after it are applied next. The

@@ -97,6 +97,8 @@ pub enum NotSent {
 }
 
 /// Sends messages to peers. The thread that steps the node calls it.
+///
+/// A transport that wraps another one forwards every method. Any other may list some in [`without!`](crate::without).
 pub trait Transport: Send + Sync + 'static {
     /// Sends a message to `message.to`. Never blocks. May drop the message without a report, but
     /// delivers none incomplete or altered. Messages of one kind between two nodes keep their order
@@ -117,11 +119,8 @@ pub trait Transport: Send + Sync + 'static {
     /// sees. Never blocks. It arrives unaltered and **at most once**, in any order with others.
     ///
     /// # Errors
-    /// When it is known at once that the message does not arrive. The default supports none.
-    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
-        let _ = (to, payload);
-        Err(NotSent::Unsupported)
-    }
+    /// When it is known at once that the message does not arrive. Without host messages, state digests are not compared.
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent>;
 
     /// Replaces the set of peers: the nodes that are connected. Connections to other nodes are closed,
     /// with one exception. The transport connects to each peer without waiting for a message, and tries
@@ -148,10 +147,8 @@ pub trait Transport: Send + Sync + 'static {
 
     /// As [`set_peers`](Self::set_peers), with the last committed configuration. With it a transport
     /// refuses exactly those nodes that have nothing that this node lacks. Called again once the
-    /// configuration in force is committed. The default calls `set_peers`.
-    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
-        self.set_peers(peers, versions.stated());
-    }
+    /// configuration in force is committed. A transport that refuses nobody passes `versions.stated()` to `set_peers`.
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions);
 
     /// Sets the addresses that the host knows beside those of the peer set. A peer that does not respond at its address
     /// in the set is dialled at this one too: members that have moved need a leader to change their addresses in the log.
@@ -179,10 +176,8 @@ pub trait Transport: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// When the certificate of this node expires, in seconds since 1970. The default is `None`: it has none.
-    fn certificate_expiry(&self) -> Option<u64> {
-        None
-    }
+    /// When the certificate of this node expires, in seconds since 1970. `None` if it has none.
+    fn certificate_expiry(&self) -> Option<u64>;
 
     /// Starts to send the data of a snapshot to the peer `transfer.offer.message.to`, beside the
     /// messages, which it neither delays nor blocks. Never blocks. A transfer to the same peer that
@@ -206,16 +201,12 @@ pub trait Transport: Send + Sync + 'static {
     /// The length of the longest [encoded](crate::wire::encode) message that it delivers, in bytes;
     /// `None` without a limit. Pass it to
     /// [`Config::check_transport`](crate::Config::check_transport) before the node starts.
-    fn message_bytes_max(&self) -> Option<u64> {
-        None
-    }
+    fn message_bytes_max(&self) -> Option<u64>;
 
     /// How long it takes at most until the peers that dial a node reach it after its start. A node that begins a cluster
-    /// implicitly listens for this long before it campaigns. The default is zero; a transport that wraps another one
-    /// passes it on.
-    fn redial_time(&self) -> Duration {
-        Duration::ZERO
-    }
+    /// implicitly listens for this long before it campaigns. Zero is only for a transport whose peers
+    /// reach it at once.
+    fn redial_time(&self) -> Duration;
 
     /// The node has stopped. Ends once another transport can take the place of this one: its address is free, and
     /// it holds no data of a snapshot. The default ends at once; a transport that wraps another one passes it on.
@@ -288,16 +279,16 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 }
 
 /// Receives messages from a transport. Several threads of the transport call it at the same time.
+///
+/// An inbox that wraps another one forwards every method. Any other may list some in [`without!`](crate::without).
 pub trait Inbox: Send + Sync + 'static {
     /// Takes a message whose sender is authenticated as `message.from`. Never blocks; a full inbox
     /// drops the message.
     fn deliver(&self, message: Message);
 
     /// Takes a host message of the peer `from`, which is authenticated ([`Transport::send_to_host`]). Never
-    /// blocks. The default drops it; an inbox that wraps another one passes it on.
-    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
-        let _ = (from, payload);
-    }
+    /// blocks.
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes);
 
     /// The transport has lost its connection to a peer or cannot establish one. Called once for
     /// each loss, not for each message.
@@ -329,28 +320,18 @@ pub trait Inbox: Send + Sync + 'static {
 
     /// The fingerprint of this node, which does not change while it runs. A transport that compares fingerprints
     /// asks when it starts, unless its own configuration has one. It connects no two nodes whose fingerprints
-    /// differ, and reports [`PeerRefusal::OtherBootstrap`] at both. The default is none, which is not compared; an
-    /// inbox that wraps another one passes it on.
-    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
-        None
-    }
+    /// differ, and reports [`PeerRefusal::OtherBootstrap`] at both. `None` is not compared.
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint>;
 
     /// What this node tells the node `to` about itself although one of them refuses the other: at most
     /// [`INTRODUCTION_BYTES_MAX`], which no transport reads. A transport that refuses peers passes it to
     /// [`deliver_introduction`](Self::deliver_introduction) there, in both directions, with each refusal. Without that, a node
     /// does not learn from such a peer that it was removed, has lost its data, or was left behind by a recovery.
-    ///
-    /// The default is none. An inbox that wraps another one passes on this method and the next three.
-    fn introduction(&self, to: NodeId) -> Option<Bytes> {
-        let _ = to;
-        None
-    }
+    fn introduction(&self, to: NodeId) -> Option<Bytes>;
 
     /// Takes the [introduction](Self::introduction) of a node that is authenticated as peers are. It may be of another
     /// cluster. Never blocks.
-    fn deliver_introduction(&self, from: NodeId, introduction: Bytes, dialler: Dialler) {
-        let _ = (from, introduction, dialler);
-    }
+    fn deliver_introduction(&self, from: NodeId, introduction: Bytes, dialler: Dialler);
 
     /// Whether the node with this introduction is connected although its fingerprint differs. The default is `false`.
     fn accepts_other_bootstrap(&self, introduction: &[u8]) -> bool {

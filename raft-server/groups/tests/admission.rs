@@ -3,13 +3,15 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use raft_core::ports::{
-    Inbox, PeerAddress, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse, Transport,
+    Inbox, MembershipVersions, PeerAddress, SnapshotOffer, SnapshotRefusal,
+    SnapshotResponse, Transport,
 };
 use raft_core::{
     AppendEntries, Body, ClusterId, GroupId, Incarnation, InstallSnapshot, LogId, LogIndex,
     LogSlice, MemberInfo, Message, NodeId, Round, Rpc, Term,
 };
 use raft_server_groups::{GroupHost, HostLimits, Start};
+use raft_server_node::Conflict;
 use raft_transport_mem::Hub;
 
 use crate::cluster::{CLUSTER, builder, member, three_hosts, until, voters};
@@ -23,10 +25,16 @@ struct Wire {
 }
 
 impl Transport for Wire {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, _: Message) {}
 
     fn set_peers(&self, peers: &[PeerAddress], _: Option<LogIndex>) {
         *self.peers.lock().unwrap() = peers.to_vec();
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
     }
 }
 
@@ -182,14 +190,8 @@ async fn founders_that_differ_refuse_each_other() {
     for (host, founders) in hosts.iter().zip([voters([1, 2]), with_learner]) {
         host.create(GroupId(0), Start::empty(founders), Text::default()).await.unwrap();
     }
-    let refusals = member(&hosts[0], 0).refusals();
-    let is_refused = || {
-        refusals
-            .borrow()
-            .get(&NodeId(2))
-            .is_some_and(|it| it.refusal == PeerRefusal::OtherBootstrap)
-    };
-    until("the vote is refused", is_refused).await;
+    let conflict = || member(&hosts[0], 0).history_now().others.remove(&NodeId(2));
+    until("the founder is refused", || conflict() == Some(Conflict::OtherFounders)).await;
     until("it is explained", || hosts[0].explain().to_string().contains("with other founders"))
         .await;
     assert_eq!(member(&hosts[0], 0).leadership().term, Term(0));

@@ -82,6 +82,11 @@ impl Text {
 }
 
 impl StateMachine for Text {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }
@@ -121,6 +126,8 @@ impl StateMachine for Text {
 pub(crate) struct GatedLog(pub(crate) MemLogStore, pub(crate) Gate);
 
 impl LogStore for GatedLog {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.0.recover()
     }

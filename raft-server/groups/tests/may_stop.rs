@@ -32,6 +32,8 @@ async fn until_report(host: &GroupHost, holds: impl Fn(&HostReport) -> bool) -> 
 struct OnlyNotes(Arc<dyn Inbox>);
 
 impl Inbox for OnlyNotes {
+    raft_core::without! { introduction deliver_introduction }
+
     fn deliver(&self, _: Message) {}
 
     fn deliver_from_host(&self, from: NodeId, payload: Bytes) {

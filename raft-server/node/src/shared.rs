@@ -267,6 +267,7 @@ impl Shared {
         let refused = |conflict: Conflict| RefusedBy {
             refusal: match conflict {
                 Conflict::EarlierRelease | Conflict::Unsupported(_) => PeerRefusal::Version,
+                Conflict::OtherFounders => PeerRefusal::OtherBootstrap,
                 Conflict::OtherHistory(_)
                 | Conflict::OtherOrigin
                 | Conflict::OtherKind

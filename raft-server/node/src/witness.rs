@@ -48,6 +48,11 @@ pub fn is_witness_by_log(log: &Recovered, own: Identity) -> Option<bool> {
 pub(crate) struct NoState;
 
 impl StateMachine for NoState {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

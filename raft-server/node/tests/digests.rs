@@ -60,6 +60,10 @@ impl TypedMachine for Table {
 struct Deferring(Option<Arc<dyn DigestSink>>);
 
 impl StateMachine for Deferring {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

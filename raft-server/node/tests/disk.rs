@@ -54,6 +54,8 @@ impl DiskStore {
 }
 
 impl LogStore for DiskStore {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.inject_faults()?;
         self.log.recover()

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raft_core::ports::{ApplyError, PeerAddress, StorageFailure, StoreError, Transport};
+use raft_core::ports::{
+    ApplyError, MembershipVersions, PeerAddress, StorageFailure, StoreError, Transport,
+};
 use raft_core::{
     ApplyFailurePolicy, ConfigError, HaltReason, LogIndex, Message, NodeId, RecoveryError,
 };
@@ -238,11 +240,17 @@ async fn a_panic_of_the_log_store_stops_the_node() {
 struct PanickingTransport;
 
 impl Transport for PanickingTransport {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, _message: Message) {
         panic!("injected panic");
     }
 
     fn set_peers(&self, _peers: &[PeerAddress], _version: Option<LogIndex>) {}
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
+    }
 }
 
 #[tokio::test]
@@ -270,9 +278,15 @@ async fn a_panic_of_the_transport_stops_the_node_and_closes_its_ports() {
 struct ShortMessages;
 
 impl Transport for ShortMessages {
+    raft_core::without! { send_to_host certificate_expiry redial_time }
+
     fn send(&self, _message: Message) {}
 
     fn set_peers(&self, _peers: &[PeerAddress], _version: Option<LogIndex>) {}
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
+    }
 
     fn message_bytes_max(&self) -> Option<u64> {
         Some(1024)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::ports::{Inbox, MembershipVersions, PeerAddress, Transport};
 use raft_core::{LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, Refusal};
 use raft_server_node::ChangeMembershipError;
 use raft_server_node::typed::{decode, encode};
@@ -56,12 +56,18 @@ fn lost_response_is_an_unknown_outcome_once_another_node_leads() {
 struct WithoutHostMessages(MemTransport);
 
 impl Transport for WithoutHostMessages {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, message: Message) {
         self.0.send(message);
     }
 
     fn set_peers(&self, peers: &[PeerAddress], version: Option<LogIndex>) {
         self.0.set_peers(peers, version);
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
     }
 }
 
@@ -81,6 +87,8 @@ async fn node_that_cannot_forward_names_the_leader() {
 struct Responses(mpsc::UnboundedSender<Bytes>);
 
 impl Inbox for Responses {
+    raft_core::without! { bootstrap_fingerprint introduction deliver_introduction }
+
     fn deliver(&self, _message: Message) {}
 
     fn peer_unreachable(&self, _peer: NodeId) {}

@@ -105,6 +105,17 @@ async fn wiped_founder_that_was_removed_and_added_again_begins_nothing() {
     assert!(own.is_none() || own == of_cluster, "{own:?} beside {of_cluster:?}");
 }
 
+/// This transport compares no fingerprints.
+#[tokio::test(start_paused = true)]
+async fn founders_with_different_lists_elect_no_leader_together() {
+    let mut site = Site::default();
+    site.has_plain_transport = true;
+    site.found(&[1], &[1, 2]).await;
+    site.found(&[2], ALL).await;
+    assert!(!site.writes(1).await && !site.writes(2).await);
+    assert_eq!(site.history(1).others[&NodeId(2)], Conflict::OtherFounders);
+}
+
 #[tokio::test(start_paused = true)]
 async fn caller_cannot_replace_the_record() {
     let mut site = Site::default();

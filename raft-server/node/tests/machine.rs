@@ -55,6 +55,8 @@ impl Machine {
 }
 
 impl StateMachine for Machine {
+    raft_core::without! { replays_to apply_membership initial_digest defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(self.state().durable)
     }

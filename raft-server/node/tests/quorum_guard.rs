@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::ports::{Inbox, MembershipVersions, PeerAddress, Transport};
 use raft_core::{
     Incarnation, LogIndex, MemberInfo, MembershipChange, MembershipRefusal, Message, NodeId,
     Priority, PromoteWhen, Refusal,
@@ -186,12 +186,18 @@ fn change_that_waits_ends_with_its_caller_its_leadership_or_its_node() {
 struct WithoutHostMessages(MemTransport);
 
 impl Transport for WithoutHostMessages {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, message: Message) {
         self.0.send(message);
     }
 
     fn set_peers(&self, peers: &[PeerAddress], version: Option<LogIndex>) {
         self.0.set_peers(peers, version);
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
     }
 }
 
@@ -231,6 +237,8 @@ async fn responses_to_heartbeats_count_where_there_are_no_host_messages() {
 struct EarlierRelease(Arc<dyn Inbox>);
 
 impl Inbox for EarlierRelease {
+    raft_core::without! { bootstrap_fingerprint introduction deliver_introduction }
+
     fn deliver(&self, message: Message) {
         self.0.deliver(message);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::ports::{Inbox, MembershipVersions, PeerAddress, Transport};
 use raft_core::{
     ClusterId, Config, FirstElection, GroupId, Identity, Incarnation, LogIndex, MemberInfo,
     Membership, MembershipChange, Message, NodeId, PromoteWhen,
@@ -252,14 +252,24 @@ impl SimulatedHost for Virtual {
 }
 
 impl Transport for Plain {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, message: Message) {
         self.0.send(message);
     }
 
     fn set_peers(&self, _: &[PeerAddress], _: Option<LogIndex>) {}
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
+    }
 }
 
 impl Inbox for PlainInbox {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         self.0.deliver(message);
     }

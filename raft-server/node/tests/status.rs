@@ -4,7 +4,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::ports::{PeerAddress, Transport};
+use raft_core::ports::{MembershipVersions, PeerAddress, Transport};
 use raft_core::{LogIndex, Message, RoleKind};
 use raft_server_node::StopReason;
 use raft_transport_mem::Hub;
@@ -99,12 +99,18 @@ struct BlockingTransport {
 }
 
 impl Transport for BlockingTransport {
+    raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
     fn send(&self, _message: Message) {
         self.blocks.send_replace(true);
         let _ = self.release.lock().expect("no panic under this lock").recv();
     }
 
     fn set_peers(&self, _peers: &[PeerAddress], _version: Option<LogIndex>) {}
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.set_peers(peers, versions.stated());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -34,6 +34,8 @@ fn used_bytes(log: &MemLogStore) -> u64 {
 }
 
 impl LogStore for SmallLog {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.log.recover()
     }

@@ -45,6 +45,8 @@ struct StallingStore {
 }
 
 impl LogStore for StallingStore {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.store.recover()
     }

@@ -46,6 +46,8 @@ impl Drop for CrashingStore {
 }
 
 impl StateMachine for CrashingStore {
+    raft_core::without! { replays_to apply_membership state_digest initial_digest defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         self.machine().applied()
     }

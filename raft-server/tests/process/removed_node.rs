@@ -16,6 +16,10 @@ use super::poll::until;
 struct Refusals(Mutex<Vec<(NodeId, PeerRefusal)>>);
 
 impl Inbox for Refusals {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, _message: Message) {}
 
     fn peer_unreachable(&self, _peer: NodeId) {}

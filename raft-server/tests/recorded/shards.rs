@@ -438,6 +438,8 @@ impl<const IS_ON_HOST_4: bool> MemoryShard for Words<IS_ON_HOST_4> {
 }
 
 impl Inbox for Filtered {
+    raft_core::without! { bootstrap_fingerprint introduction deliver_introduction }
+
     fn deliver(&self, message: Message) {
         if !self.2.lock().unwrap().messages.contains(&(message.group.get(), self.0.get())) {
             self.1.deliver(message);

@@ -43,6 +43,8 @@ impl Disk {
 }
 
 impl LogStore for Disk {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.state().store.recover()
     }

@@ -23,6 +23,8 @@ impl OneGroup {
 }
 
 impl LogStore for OneGroup {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.check().map(|()| self.log.recovered(GROUP).unwrap())
     }

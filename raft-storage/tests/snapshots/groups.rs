@@ -25,6 +25,8 @@ struct OfGroup(Arc<dyn SnapshotStore>);
 type Writer = Result<Box<dyn SnapshotWriter>, SnapshotError>;
 
 impl SnapshotStore for OfGroup {
+    raft_core::without! { set_aside }
+
     fn list(&self) -> Vec<SnapshotMetadata> {
         self.0.list()
     }

@@ -43,6 +43,8 @@ impl Clone for VecStore {
 }
 
 impl LogStore for VecStore {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.check_usable()?;
         with(&self.pages, |pages| {

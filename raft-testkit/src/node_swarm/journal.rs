@@ -68,6 +68,10 @@ impl Workload for JournalWorkload {
 }
 
 impl StateMachine for Journal {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes initial_digest defer_digests state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

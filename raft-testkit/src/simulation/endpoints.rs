@@ -222,6 +222,10 @@ mod tests {
     struct Deaf;
 
     impl Inbox for Deaf {
+        raft_core::without! {
+            deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+        }
+
         fn deliver(&self, _message: Message) {}
 
         fn peer_unreachable(&self, _peer: NodeId) {}

@@ -26,6 +26,8 @@ pub(crate) enum TransportCall {
 pub(crate) struct SimulatedTransport<F>(pub(crate) F, pub(crate) Duration);
 
 impl<F: Fn(TransportCall) -> bool + Send + Sync + 'static> Transport for SimulatedTransport<F> {
+    raft_core::without! { certificate_expiry message_bytes_max }
+
     fn send(&self, message: Message) {
         self.0(TransportCall::Send(message));
     }

@@ -12,7 +12,7 @@ use crate::frame::{self, Head, Purpose};
 use crate::peers::{Connection, Shared};
 use crate::queue::Writer;
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to a peer. The inner error is its refusal.
 pub(crate) fn dial(

@@ -14,7 +14,7 @@ use crate::queue::Writer;
 
 /// Several intervals of the pings.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-const DIAL_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const DIAL_PAUSE: Duration = Duration::from_millis(50);
 
 /// Dials a peer whenever there is no connection to it, while it is in the set.
 pub(crate) fn keep_connected(shared: &Arc<Shared>, node: NodeId, in_set: &Weak<()>) {

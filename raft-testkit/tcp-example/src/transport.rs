@@ -60,6 +60,8 @@ impl TcpTransport {
 }
 
 impl Transport for TcpTransport {
+    raft_core::without! { certificate_expiry }
+
     fn send(&self, message: Message) {
         let mut payload = Vec::new();
         wire::encode(&message, &mut payload);
@@ -92,6 +94,10 @@ impl Transport for TcpTransport {
                 thread::spawn(move || messages::keep_connected(&shared, node, &in_set));
             }
         }
+    }
+
+    fn redial_time(&self) -> Duration {
+        handshake::HANDSHAKE_TIMEOUT + messages::DIAL_PAUSE
     }
 
     fn send_snapshot(&self, transfer: SnapshotTransfer) {

@@ -268,6 +268,11 @@ fn cluster_can_be_shared_between_threads() {
 struct Faulty(u64);
 
 impl StateMachine for Faulty {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

@@ -56,6 +56,10 @@ impl Arrivals {
 }
 
 impl Inbox for Arrivals {
+    raft_core::without! {
+        deliver_from_host bootstrap_fingerprint introduction deliver_introduction
+    }
+
     fn deliver(&self, message: Message) {
         self.add([Arrival::Input(message.group, Input::Message(message))]);
     }

@@ -29,6 +29,11 @@ pub(super) fn random_command() -> Bytes {
 }
 
 impl StateMachine for Map {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

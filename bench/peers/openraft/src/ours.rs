@@ -53,6 +53,8 @@ impl Leader for NodeHandle {
 struct SyncedLog(MemLogStore, Disk);
 
 impl LogStore for SyncedLog {
+    raft_core::without! { directory }
+
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.0.recover()
     }
@@ -75,6 +77,11 @@ impl LogStore for SyncedLog {
 struct Stateless;
 
 impl StateMachine for Stateless {
+    raft_core::without! {
+        replays_to apply_membership staged_bytes state_digest initial_digest defer_digests
+        state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex::ZERO)
     }

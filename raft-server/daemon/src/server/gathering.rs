@@ -103,6 +103,8 @@ impl Drop for Gathering {
 }
 
 impl Inbox for Statement {
+    raft_core::without! { deliver_from_host bootstrap_fingerprint deliver_introduction }
+
     fn deliver(&self, _: Message) {}
 
     fn peer_unreachable(&self, _: NodeId) {}

@@ -67,6 +67,10 @@ impl RecordedStore {
 }
 
 impl StateMachine for RecordedStore {
+    raft_core::without! {
+        replays_to apply_membership state_digest initial_digest defer_digests state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         self.finish_sweep();
         self.store.applied()

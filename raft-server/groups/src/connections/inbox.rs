@@ -35,6 +35,8 @@ pub(crate) struct HostInbox {
 }
 
 impl Inbox for HostInbox {
+    raft_core::without! { introduction deliver_introduction }
+
     fn deliver(&self, message: Message) {
         if let Some(watcher) = self.watcher.upgrade() {
             self.route(&watcher, watcher.slots.get(message.group), message);

@@ -67,6 +67,8 @@ impl Link {
 }
 
 impl Transport for Link {
+    raft_core::without! { certificate_expiry }
+
     fn send(&self, message: Message) {
         match self.first_vote(&message) {
             Some(note) => drop(self.watcher.wires.send_note(message.to, &note)),

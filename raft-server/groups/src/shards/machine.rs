@@ -295,6 +295,8 @@ impl Machine {
 }
 
 impl StateMachine for Machine {
+    raft_core::without! { initial_digest defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(self.applied)
     }

@@ -56,6 +56,8 @@ pub enum Conflict {
     RefusedByPeer,
     /// The peer runs as a witness and was added as a full member, or the reverse. Only the leader finds this.
     OtherKind,
+    /// Both are founders that have had no leader, and their lists of founders differ.
+    OtherFounders,
 }
 
 /// Proves that a node was removed: a committed membership of its history lacks it, and is later than each one that names it.
@@ -96,6 +98,10 @@ impl fmt::Display for Conflict {
             }
             Self::OtherKind => f.write_str(
                 "it runs as a witness and was added as a full member, or the reverse: remove it, and add it as what it is",
+            ),
+            Self::OtherFounders => f.write_str(
+                "it was bootstrapped with other founders: start the node whose list is wrong with the right one, and with an \
+                 empty directory",
             ),
             Self::RefusedByPeer => f.write_str(
                 "it refuses this node, as one of another history or kind, or as one that needs an upgrade: its log says which",

@@ -62,6 +62,8 @@ pub(super) struct Description {
 pub(super) struct Additions {
     /// At a node that is bound: the identities that its history replaces, and that were never in its log.
     pub(super) replaces: Vec<u64>,
+    /// At a founder that has had no leader: a hash of the founders' ids and roles.
+    pub(super) founders: Option<u64>,
 }
 
 impl Description {
@@ -309,9 +311,10 @@ pub(super) mod tests {
             answer: Some(Answer::Agreed(Incarnation(most))),
         };
         assert_eq!(Introduction::decode(&longest.encode()).as_ref(), Some(&longest));
-        // A node that is bound has no tail.
-        (longest.position.tail, longest.sender.additions.replaces) =
-            (Vec::new(), vec![most; EARLIER_MAX]);
+        // A node that is bound has no tail, and neither has a founder without a leader.
+        longest.position.tail.clear();
+        longest.sender.additions =
+            Additions { replaces: vec![most; EARLIER_MAX], founders: Some(most) };
         assert_eq!(Introduction::decode(&longest.encode()), Some(longest));
     }
 }

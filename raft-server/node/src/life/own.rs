@@ -87,7 +87,11 @@ impl Own {
             first_state: known.first_state.or_else(|| recorded.as_ref()?.first_state),
             supports: options.supports.clone().into_iter().collect(),
             is_witness: core.config().is_witness(),
-            additions: Additions { replaces: replaces.into_iter().map(|it| it.0).collect() },
+            additions: Additions {
+                replaces: replaces.into_iter().map(|it| it.0).collect(),
+                founders: (is_unused(core) && membership.size() > 0)
+                    .then(|| hash_of_roles(&membership)),
+            },
         };
         let own = (identity.node, identity.incarnation);
         let of_member = || Request::of_member(own, &membership, description.is_pinned);
@@ -190,6 +194,15 @@ pub(super) fn has_no_commands(core: &Node) -> bool {
     (core.log_base() == LogId::ORIGIN || implicit_origin(core).is_some())
         && last.distance_from(base) <= WITHOUT_COMMANDS_MAX
         && (base.get() + 1..=last.get()).map(LogIndex).all(is_of_raft)
+}
+
+/// Addresses do not count: founders may know one node by different ones.
+fn hash_of_roles(founders: &Membership) -> u64 {
+    let role = |node| {
+        let (is_voter, is_witness) = (founders.is_voter(node), founders.is_witness(node));
+        format!("{node} {is_voter} {is_witness}\n")
+    };
+    hash(&founders.members().into_iter().map(role).collect::<String>())
 }
 
 fn is_unused(core: &Node) -> bool {

@@ -79,6 +79,10 @@ impl Judge<'_> {
         {
             return other;
         }
+        // Each list has its own quorums, which could elect two first leaders. A transport need not compare the lists.
+        if own.additions.founders.zip(theirs.additions.founders).is_some_and(|(a, b)| a != b) {
+            return Standing::Refused(Conflict::OtherFounders);
+        }
         // No identity tells them apart yet. A restored state is in no entry, so equal logs can still mean different states.
         // The specification has no such first states. An unused, empty node loses nothing by following any origin.
         let has_nothing = |node: &Description| node.is_unused && node.origin == Some(Origin::EMPTY);

@@ -306,6 +306,8 @@ mod tests {
     struct Recorder(Mutex<(Vec<PeerAddress>, MembershipVersions)>, Mutex<Vec<NodeId>>);
 
     impl Transport for Recorder {
+        raft_core::without! { send_to_host certificate_expiry message_bytes_max redial_time }
+
         fn send(&self, _message: Message) {}
 
         fn set_removed_peers(&self, peers: &[NodeId]) {

@@ -34,6 +34,8 @@ struct EncodedLater<M> {
 }
 
 impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M> {
+    raft_core::without! { replays_to staged_bytes defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         check_unmanaged(M::HAS_CONTEXT).map(|()| LogIndex::ZERO)
     }

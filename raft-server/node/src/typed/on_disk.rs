@@ -86,6 +86,8 @@ impl<M: DiskMachine> OnDisk<M> {
 }
 
 impl<M: DiskMachine> StateMachine for OnDisk<M> {
+    raft_core::without! { replays_to initial_digest defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         check_unmanaged(M::CONTEXT_SINCE.is_some()).and_then(|()| self.open_managed())
     }

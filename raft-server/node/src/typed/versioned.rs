@@ -248,6 +248,8 @@ where
     Old: TypedMachine + Serialize + DeserializeOwned,
     New: TypedMachine + Serialize + DeserializeOwned + From<Old>,
 {
+    raft_core::without! { replays_to staged_bytes defer_digests }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         check_unmanaged(New::HAS_CONTEXT).map(|()| LogIndex::ZERO)
     }

@@ -347,6 +347,8 @@ impl Drop for KvStateMachine {
 }
 
 impl StateMachine for KvStateMachine {
+    raft_core::without! { replays_to apply_membership state_digest initial_digest }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(self.written.applied.index)
     }

@@ -84,6 +84,8 @@ impl<M: Versioned> real_process::Subject for InProcesses<'_, M> {
 }
 
 impl<M: Versioned> StateMachine for Upgrading<M> {
+    raft_core::without! { replays_to staged_bytes initial_digest defer_digests state_check }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         self.0.open_managed()
     }

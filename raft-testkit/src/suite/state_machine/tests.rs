@@ -116,6 +116,10 @@ impl Machine {
 }
 
 impl StateMachine for Machine {
+    raft_core::without! {
+        replays_to apply_membership state_digest initial_digest defer_digests state_check
+    }
+
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         Ok(LogIndex(self.state.applied))
     }

@@ -91,6 +91,8 @@ impl RecordingInbox {
 }
 
 impl Inbox for RecordingInbox {
+    raft_core::without! { introduction deliver_introduction }
+
     fn deliver(&self, message: Message) {
         let mut record = self.record();
         if message.group == PROBES {
