@@ -144,8 +144,13 @@ fn contradiction_ends_when_the_node_is_elected() {
     assert!(follower.node.contradiction().is_some());
     follower.step(Input::Campaign);
     let response = PreVoteResponse { campaign_term: Term(3), granted: true };
-    follower.receive(3, 2, Body::PreVoteResponse(response));
-    follower.receive(3, 3, Body::RequestVoteResponse(RequestVoteResponse { granted: true }));
+    let vote = Body::RequestVoteResponse(RequestVoteResponse { granted: true });
+    // Its log pins no founder, so it needs every vote.
+    for (term, body) in [(2, Body::PreVoteResponse(response)), (3, vote)] {
+        for voter in [2, 3] {
+            follower.receive(voter, term, body.clone());
+        }
+    }
     assert_eq!(follower.node.status().role, RoleKind::Leader);
     assert_eq!(follower.node.contradiction(), None);
 }

@@ -1,9 +1,9 @@
 //! One node alone: a test passes it the messages of the other nodes.
 
 use raft_core::{
-    AppendEntries, Body, ClusterId, Config, Effect, Entry, Event, GroupId, Identity, Incarnation,
-    Input, LogId, LogIndex, LogSlice, MemberInfo, Membership, Message, MessageRefusal, Node,
-    NodeId, Recovered, Round, Rpc, Settings, Term, Timestamp,
+    AppendEntries, Body, ClusterId, Config, Effect, Entry, Event, FirstElection, GroupId, Identity,
+    Incarnation, Input, LogId, LogIndex, LogSlice, MemberInfo, Membership, Message, MessageRefusal,
+    Node, NodeId, Recovered, Round, Rpc, Settings, Term, Timestamp,
 };
 
 /// The identity of the node.
@@ -36,7 +36,10 @@ impl Single {
     /// Like [`Single::new`], with this incarnation of the node itself.
     pub(crate) fn of_incarnation(incarnation: u64, membership: Membership) -> Self {
         let identity = Identity { incarnation: Incarnation(incarnation), ..IDENTITY };
-        let config = Config::new(identity, 1, Settings::default()).expect("valid settings");
+        // Its elections stand for those of a cluster that has had a leader.
+        let mut settings = Settings::default();
+        settings.first_election = FirstElection::Majority;
+        let config = Config::new(identity, 1, settings).expect("valid settings");
         let memberships = vec![(LogIndex::ZERO, membership)];
         let recovered = Recovered { memberships, ..Recovered::default() };
         let node = Node::new(config, recovered, Timestamp(0)).expect("an empty store");

@@ -34,7 +34,7 @@ pub struct Settings {
     /// followers with recent contact with a leader refuse to vote (thesis §6.2, §4.2.3).
     /// Default: `true`.
     pub check_quorum: bool,
-    /// Which voters have to elect the first leader of a bootstrapped cluster. Default: a majority.
+    /// Which voters have to elect the first leader of a bootstrapped cluster. Default: every voter.
     pub first_election: FirstElection,
     /// What a follower does with reads. Default: it refuses them and names the leader.
     pub follower_reads: FollowerReads,
@@ -89,8 +89,8 @@ pub struct Settings {
 /// refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 pub enum FirstElection {
-    /// A majority, as in every later election (Raft §5.2). For hosts whose stores are not bootstrapped
-    /// a second time.
+    /// A majority, as in every later election (Raft §5.2). Safe only if the first membership pins every founder's
+    /// incarnation, and no store is bootstrapped a second time.
     Majority,
     /// Every voter. A voter whose log has entries refuses, so that a lost majority is noticed. The
     /// cluster has no leader before all its voters have started.
@@ -180,7 +180,7 @@ impl Default for Settings {
             thrifty_round_timeout: None,
             read_requests_confirm: false,
             awaits_outcomes: false,
-            first_election: FirstElection::Majority,
+            first_election: FirstElection::EveryVoter,
             follower_reads: FollowerReads::Redirect,
             follower_proposals: FollowerProposals::Redirect,
             lease: None,

@@ -148,7 +148,9 @@ fn leader_without_a_quorum_steps_down_after_its_second_pause() {
     step(&mut node, Input::Campaign);
     step(&mut node, Input::Persisted(PersistId(1)));
     let vote = RequestVoteResponse { granted: true };
-    step(&mut node, message(2, 1, Body::RequestVoteResponse(vote)));
+    for voter in [2, 3] {
+        step(&mut node, message(voter, 1, Body::RequestVoteResponse(vote)));
+    }
     step(&mut node, Input::Persisted(PersistId(2)));
     assert_eq!(node.role(), RoleKind::Leader);
     assert_eq!(pauses_until_role_ends(node), 2);

@@ -11,8 +11,8 @@ use raft_core::ports::{
     StorageFailure, Transport,
 };
 use raft_core::{
-    Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
-    Membership, Retention, Settings,
+    Config, ConfigError, FollowerProposals, FollowerReads, Identity, LogIndex, Membership,
+    Retention, Settings,
 };
 use tracing::Span;
 
@@ -125,15 +125,14 @@ impl Node {
         NodeBuilder::default()
     }
 
-    /// The settings that most embedders want: every node serves commands and linearizable reads, and the
-    /// first election needs every founder. Commands whose leader is lost [wait for their outcome](Settings::awaits_outcomes).
+    /// The settings that most embedders want: every node serves commands and linearizable reads.
+    /// Commands whose leader is lost [wait for their outcome](Settings::awaits_outcomes).
     /// Heartbeats [overtake entries](Settings::urgent_heartbeats).
     #[must_use]
     pub fn settings() -> Settings {
         let mut settings = Settings::default();
         settings.follower_proposals = FollowerProposals::Forward;
         settings.follower_reads = FollowerReads::ReadIndex;
-        settings.first_election = FirstElection::EveryVoter;
         settings.awaits_outcomes = true;
         settings.urgent_heartbeats = true;
         settings
@@ -205,10 +204,7 @@ impl NodeBuilder {
 
     /// Begins an [empty cluster](NewCluster::empty) *implicitly*: whenever the log store is empty. A store that holds
     /// anything is not changed. Prefer [`create_cluster`](Self::create_cluster): a node that has lost its disk takes this
-    /// step again, and only its peers can tell it so.
-    ///
-    /// If this is called at every start, keep [`Settings::first_election`](raft_core::Settings) at
-    /// [`FirstElection::EveryVoter`](raft_core::FirstElection), as [`Node::settings`] has it.
+    /// step again if the program makes this call at every start, and only its peers can tell it so.
     #[must_use]
     pub fn bootstrap(mut self, membership: Membership) -> Self {
         self.bootstrap = Some(Bootstrap::implicit(membership, None));

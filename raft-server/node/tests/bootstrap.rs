@@ -1,16 +1,17 @@
-//! The bootstrap fingerprint that a node gives its transport.
+//! How founders begin a cluster, and the bootstrap fingerprint that a node gives its transport.
 
 use std::path::Path;
 use std::sync::mpsc;
 
 use raft_core::ports::{BootstrapFingerprint, PeerRefusal};
-use raft_core::{ClusterId, Membership, NodeId};
-use raft_server_node::NodeHandle;
+use raft_core::{ClusterId, Membership, NodeId, Settings};
+use raft_server_node::{NewCluster, NodeHandle};
 use raft_storage::{FileLogOptions, FileLogStore};
 use raft_transport_mem::Hub;
 
 use super::cluster::{WAIT_MAX, bytes};
 use super::machine::Machine;
+use super::site::Site;
 use super::threaded::{patient, within};
 
 fn voters(count: u64) -> Membership {
@@ -65,4 +66,21 @@ async fn restart_takes_the_fingerprint_from_the_log() {
     within(one.shutdown()).await;
     let (_one, second) = start((&hub, directory.path()), 1, voters(3)).await;
     assert_eq!([first, second], [Some(BootstrapFingerprint::of(&voters(2))); 2]);
+}
+
+/// Two founders could acknowledge a write. If one lost its disk, it would elect a leader without that write together with
+/// the third, which has never run.
+#[tokio::test(start_paused = true)]
+async fn default_settings_elect_no_first_leader_without_every_founder() {
+    let mut site = Site::default();
+    site.settings = Some(Settings::default());
+    let create = || NewCluster::empty(voters(3));
+    for id in [1, 2] {
+        site.start(id, |node| node.create_cluster(create())).await;
+    }
+    assert!(!site.writes(1).await && !site.writes(2).await);
+
+    site.start(3, |node| node.create_cluster(create())).await;
+    let leader = site.nodes[&3].wait_for_leader(WAIT_MAX).await.unwrap();
+    site.write(leader.get(), "a").await;
 }

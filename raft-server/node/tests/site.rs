@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft_core::ports::{Inbox, MembershipVersions, PeerAddress, Transport};
 use raft_core::{
     ClusterId, Config, FirstElection, GroupId, Identity, Incarnation, LogIndex, MemberInfo,
-    Membership, MembershipChange, Message, NodeId, PromoteWhen,
+    Membership, MembershipChange, Message, NodeId, PromoteWhen, Settings,
 };
 use raft_server_node::{
     HistoryStatus, Node, NodeBuilder, NodeHandle, NodeTask, NodeThread, SimulatedHost,
@@ -33,6 +33,8 @@ pub(crate) struct Site {
     /// Whether the transport has only the required methods, and refuses nobody.
     pub(crate) has_plain_transport: bool,
     pub(crate) needs_every_voter: bool,
+    /// In place of those that the other fields describe.
+    pub(crate) settings: Option<Settings>,
     /// A follower that has missed a compaction gets a snapshot.
     pub(crate) keeps_nothing_for_followers: bool,
     /// Whether each new disk gets a lower incarnation than all before it.
@@ -85,6 +87,7 @@ impl Site {
         if self.keeps_nothing_for_followers {
             settings.compaction.follower_bytes_max = 0;
         }
+        let settings = self.settings.clone().unwrap_or(settings);
         let (hub, is_plain) = (self.hub.clone(), self.has_plain_transport);
         let dates = Arc::clone(&self.dates);
         let date =

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_core::ports::PeerAddress;
 use raft_core::{
-    ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, Settings,
+    ClusterId, Config, FirstElection, GroupId, Identity, Incarnation, MemberInfo, Membership,
+    NodeId, Settings,
 };
 use raft_server_node::{Node, NodeBuilder, NodeHandle, ProposeError};
 use raft_transport_mem::Hub;
@@ -24,6 +25,8 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
 pub(crate) fn config(node: u64, change: impl FnOnce(&mut Settings)) -> Config {
     let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), INCARNATION);
     let mut settings = Settings::default();
+    // Some tests start a founder after the first election.
+    settings.first_election = FirstElection::Majority;
     without_elections(&mut settings);
     change(&mut settings);
     Config::new(Identity { cluster, group, node: NodeId(node), incarnation }, node, settings)

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use raft_core::ports::{LogStore, StateMachine};
 use raft_core::{
-    ClusterId, Config, Effect, GroupId, Identity, Incarnation, LogIndex, MemberInfo, Membership,
-    Node, NodeId, Persist, PersistId, Recovered, Timestamp,
+    ClusterId, Config, Effect, FirstElection, GroupId, Identity, Incarnation, LogIndex, MemberInfo,
+    Membership, Node, NodeId, Persist, PersistId, Recovered, Timestamp,
 };
 use raft_storage::MemLogStore;
 
@@ -224,6 +224,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             });
         }
         let mut settings = raft_core::Settings::default();
+        // The first membership pins the founders, so a scenario may begin with one of them cut off.
+        settings.first_election = FirstElection::Majority;
         settings.check_quorum = self.settings.timers == Timers::On;
         if self.settings.timers == Timers::Off {
             settings.storage_stall_timeout = Some(Duration::MAX);

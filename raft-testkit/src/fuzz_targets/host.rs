@@ -272,6 +272,8 @@ impl Host {
 /// Settings with small limits, so that they are reached.
 fn settings(choices: &mut Choices<'_>) -> Settings {
     let mut settings = Settings::default();
+    // One forged vote then elects the node.
+    settings.first_election = raft_core::FirstElection::Majority;
     settings.pre_vote = choices.is_true();
     settings.check_quorum = choices.is_true();
     if settings.check_quorum && choices.is_true() {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use raft_core::{
-    ApplyFailurePolicy, CompactionPolicy, FollowerProposals, FollowerReads, NodeId, Settings,
+    ApplyFailurePolicy, CompactionPolicy, FirstElection, FollowerProposals, FollowerReads, NodeId,
+    Settings,
 };
 use raft_server_node::QueueLimits;
 
@@ -13,6 +14,8 @@ use super::shared::Shared;
 /// followers need snapshots.
 pub(super) fn random_settings(shared: &Shared) -> Settings {
     let mut settings = Settings::default();
+    // The first membership pins the founders, and one of them may lose its disk before the first election.
+    settings.first_election = FirstElection::Majority;
     settings.election_timeout_min = shared.millis(150..500);
     settings.heartbeat_interval = settings.election_timeout_min / 5;
     if shared.one_in(2) {

@@ -52,8 +52,10 @@ impl Recorded {
                 node,
                 incarnation: Incarnation(1),
             };
-            let config =
-                Config::new(identity, node.get(), Settings::default()).expect("valid settings");
+            // Some incidents begin with a founder that is down.
+            let mut settings = Settings::default();
+            settings.first_election = raft_core::FirstElection::Majority;
+            let config = Config::new(identity, node.get(), settings).expect("valid settings");
             let memberships = vec![(LogIndex::ZERO, Membership::of_voters(ids))];
             let clock = Timestamp(node.get() % 3 * 3_600_000 * MILLISECOND);
             let mut core =

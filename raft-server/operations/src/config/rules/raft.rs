@@ -45,9 +45,8 @@ fn mapped(settings: &Settings) -> RaftSettings {
     if settings.forward_writes.unwrap_or(FORWARD_WRITES) {
         raft.follower_proposals = FollowerProposals::Forward;
     }
-    // A data directory can be lost while `bootstrap` is still in the configuration.
-    if settings.majority_bootstrap != Some(true) {
-        raft.first_election = FirstElection::EveryVoter;
+    if settings.majority_bootstrap == Some(true) {
+        raft.first_election = FirstElection::Majority;
     }
     if settings.lease == Some(true) {
         let drift = settings.lease_clock_drift_max.map(|span| span.0);
