@@ -178,11 +178,11 @@ async fn acknowledged_write_stays_if_a_disk_is_wiped_under_an_old_id() {
     within(until_it_has_the_deposit(&first)).await;
 }
 
-/// A program that chooses a constant loses the write. The node that still has it must not pretend that the
-/// cluster has it, too.
+/// A program whose constant passes for a random number loses the write. The node that still has it must not pretend
+/// that the cluster has it, too.
 #[tokio::test]
 async fn node_that_refuses_the_log_of_its_leader_serves_no_reads_and_states_why() {
-    let bank = Bank::after_a_lost_disk(Some(Incarnation(1))).await;
+    let bank = Bank::after_a_lost_disk(Some(Incarnation(1 << 40))).await;
     let (second, _first) = (bank.start(2).await, bank.start(1).await);
     second.campaign().await;
     within(second.subscribe().wait_for(|known| known.leader == Some(NodeId(2)))).await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::ports::{Inbox, LogStore, PeerAddress, StorageFailure, Transport};
-use raft_core::{Config, GroupId, Identity, Prng, Settings};
+use raft_core::{Config, GroupId, Identity, Incarnation, Prng, Settings};
 use raft_server_node::hosted::SnapshotPermits;
 use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
 use raft_storage::SnapshotStores;
@@ -56,7 +56,8 @@ impl GroupHost {
     /// A builder for your own log store or transport; with ours, prefer `GroupHost::over_quic_with`.
     ///
     /// The identity of the host comes from `open_host` of a log store on disk, or from
-    /// [`new_identity`](raft_storage::new_identity) for one in memory. The group in it does not count.
+    /// [`new_identity`](raft_storage::new_identity) for one in memory. The group in it does not count. An empty log
+    /// refuses a constant.
     #[must_use]
     pub fn builder(identity: Identity) -> GroupHostBuilder {
         GroupHostBuilder {
@@ -228,12 +229,14 @@ impl GroupHostBuilder {
         let snapshots = self.snapshots.clone().ok_or(HostStartError::Missing("snapshot stores"))?;
         let connect = self.transport.take().ok_or(HostStartError::Missing("a transport"))?;
         let config = self.check()?;
+        // A simulation numbers the disks of its machines.
+        let incarnation = self.simulation.is_none().then_some(self.identity.incarnation);
         let machine =
             Arc::new(Machine::new(self.identity.node, &self.limits, self.simulation.take()));
         self.shared_flush.take().into_iter().for_each(|flush| machine.share_flush(flush));
         let (options, disk) = (self.limits.log, std::mem::take(&mut self.disk));
-        let opened =
-            machine.call(NodeThread::Log, None, move || open(store, &*snapshots, options, disk));
+        let open = move || open(store, incarnation, &*snapshots, options, disk);
+        let opened = machine.call(NodeThread::Log, None, open);
         let (log, disk) = opened.await.map_err(HostStartError::Interrupted)??;
         let spreads_leaders = self.spreads_leaders;
         let parts = Arc::new(self.into_parts(machine, &log, &disk));
@@ -315,15 +318,21 @@ impl GroupHostBuilder {
     }
 }
 
-/// Recovers the log, and removes the snapshots that an interrupted creation or destruction has left.
+/// Recovers the log, and removes the snapshots that an interrupted creation or destruction has left. `incarnation` is
+/// that of the store, if it has to be checked.
 fn open(
     store: Box<dyn LogStore>,
+    incarnation: Option<Incarnation>,
     snapshots: &dyn SnapshotStores,
     options: SharedLogOptions,
     disk: DiskOptions,
 ) -> Result<(SharedLog, Disk), HostStartError> {
     let log = SharedLog::open(store, options)?;
     let groups: BTreeSet<_> = log.groups().chain(log.damaged()).collect();
+    let is_empty = groups.is_empty() && log.tombstones().next().is_none();
+    if let Some(constant) = incarnation.filter(|it| is_empty && it.looks_constant()) {
+        return Err(HostStartError::ConstantIncarnation(constant));
+    }
     for (group, incarnation) in snapshots.list()?.into_iter().filter(|it| !groups.contains(it)) {
         if incarnation != CHECKPOINTS {
             snapshots.remove(group, incarnation)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raft_core::ports::{SnapshotError, StoreError};
-use raft_core::{ConfigError, GroupId};
+use raft_core::{ConfigError, GroupId, Incarnation};
 use raft_server_node::{BackupError, BoxError, StartError};
 
 /// Why a host has not started.
@@ -22,6 +22,13 @@ pub enum HostStartError {
     /// Groups are to sleep, but one that wakes would depose its leader.
     #[error("groups can sleep only with the settings pre_vote and check_quorum: turn them on")]
     SleepWithoutPreVote,
+    /// The log has no group, and the host's incarnation [looks like a constant](Incarnation::looks_constant).
+    #[error(
+        "the log is empty, and the incarnation {0} is a constant: after a lost disk the host's members would vote as if \
+         they still had their entries. Take the identity from `open_host` of a log store in a new directory, or from \
+         `new_identity` for a log in memory"
+    )]
+    ConstantIncarnation(Incarnation),
     /// The log cannot be read.
     #[error("the shared log could not be recovered")]
     Store(#[from] StoreError),

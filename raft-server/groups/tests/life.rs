@@ -6,13 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
-use raft_core::{GroupId, LogId, MemberInfo, MembershipChange, NodeId};
+use raft_core::{GroupId, Identity, Incarnation, LogId, MemberInfo, MembershipChange, NodeId};
 use raft_server_groups::{
     Finding, GroupError, GroupHost, HostEvent, HostLimits, HostStartError, Start,
 };
 use raft_server_node::{ChangeMembershipError, Moment, NodeHandle, StopReason};
-use raft_storage::shared_log::HOST_GROUP;
-use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore, SnapshotStores};
+use raft_storage::shared_log::{HOST_GROUP, SharedLog};
+use raft_storage::{
+    FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore, MemSnapshotStores,
+    SnapshotStores, new_identity,
+};
 use raft_transport_mem::Hub;
 use tokio::sync::mpsc;
 
@@ -220,6 +223,28 @@ async fn dropping_the_last_handle_stops_the_groups() {
         tokio::time::timeout(PATIENCE, node.stopped()).await,
         Ok(StopReason::Shutdown)
     ));
+}
+
+/// The members of its next empty log would have the same incarnations, and vote for these.
+#[tokio::test]
+async fn host_with_a_constant_incarnation_starts_only_if_its_log_has_a_group() {
+    let identity = Identity { incarnation: Incarnation(7), ..new_identity(CLUSTER, NodeId(1)) };
+    let log = MemLogStore::new();
+    let start = || {
+        let builder = GroupHost::builder(identity).store(log.restarted());
+        let builder = builder.snapshots(MemSnapshotStores::new());
+        builder.connect(move |inbox| Ok(Hub::new().join(identity, inbox))).start()
+    };
+    let refused = start().await.map(drop);
+    assert!(
+        matches!(refused, Err(HostStartError::ConstantIncarnation(Incarnation(7)))),
+        "{refused:?}"
+    );
+
+    let mut shared = SharedLog::open(Box::new(log.restarted()), HostLimits::default().log).unwrap();
+    shared.create(GroupId(1), identity.incarnation).unwrap();
+    shared.sync().unwrap();
+    start().await.unwrap().shutdown().await;
 }
 
 #[tokio::test]

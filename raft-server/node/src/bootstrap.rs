@@ -2,7 +2,8 @@
 
 use raft_core::ports::{LogReset, LogStore};
 use raft_core::{
-    Config, HardState, LogId, Membership, Persist, Recovered, RecoveryError, Term, TermRuns,
+    Config, HardState, Incarnation, LogId, Membership, Persist, Recovered, RecoveryError, Term,
+    TermRuns,
 };
 use tokio::sync::oneshot;
 
@@ -142,13 +143,20 @@ pub fn first_change(base: LogId, founders: Membership, term_floor: Term) -> Pers
     }
 }
 
-/// Recovers a store. An empty one is bootstrapped, if that is requested.
+/// Recovers a store. An empty one is bootstrapped, if that is requested. `incarnation` is that of the store, if it has to be checked.
 pub(crate) async fn recover(
     store: &mut dyn LogStore,
+    incarnation: Option<Incarnation>,
     bootstrap: Option<Bootstrap>,
     applier: oneshot::Sender<FirstStateRequest>,
 ) -> Result<Recovered, StartError> {
-    let (recovered, first) = prepare(store.recover()?, bootstrap, applier).await?;
+    let recovered = store.recover()?;
+    if let Some(constant) = incarnation.filter(|it| it.looks_constant())
+        && !has_had_leader(&recovered)
+    {
+        return Err(StartError::ConstantIncarnation(constant));
+    }
+    let (recovered, first) = prepare(recovered, bootstrap, applier).await?;
     if let Some(first) = first {
         store.persist(&[first])?;
     }
@@ -206,6 +214,14 @@ fn written(mut log: Recovered, mut first: Persist) -> (Recovered, Option<Persist
     }
     let changes = first.reset.is_some() || first.hard_state.is_some();
     (log, changes.then_some(first))
+}
+
+/// Whether the log has more than a bootstrap writes, with or without a first state.
+fn has_had_leader(log: &Recovered) -> bool {
+    let last = log.terms.last();
+    let has_first_state =
+        log.memberships.first().is_some_and(|it| it.0 == LogId::FIRST_STATE.index);
+    last != LogId::ORIGIN && !(has_first_state && last == LogId::FIRST_STATE)
 }
 
 /// Whether nothing was ever written to the store. A store with a vote is not empty: it is that of a

@@ -66,8 +66,8 @@ impl Node {
     /// #     connect: fn(Arc<dyn Inbox>) -> Result<Arc<dyn Transport>, BoxError>,
     /// #     creates: bool,
     /// # ) -> Result<(), BoxError> {
-    /// // Both come from `open_node` of a log store of the crate `raft-storage`. An identity that is a
-    /// // constant lets a node vote that has lost its data.
+    /// // Both come from `open_node` of a log store of the crate `raft-storage`. An empty log refuses a
+    /// // constant identity, with which a node that has lost its data would vote.
     /// let (store, identity) = log;
     /// let mut builder = Node::builder()
     ///     .identity(identity, Node::settings())

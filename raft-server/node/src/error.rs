@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use raft_core::ports::{QueryError, StorageFailure, StoreError};
 use raft_core::{
-    ConfigError, Contradiction, HaltReason, LogId, LogIndex, MembershipRefusal, NodeId,
-    RecoveryError, Refusal, Term, TransferFailure,
+    ConfigError, Contradiction, HaltReason, Incarnation, LogId, LogIndex, MembershipRefusal,
+    NodeId, RecoveryError, Refusal, Term, TransferFailure,
 };
 use serde::{Deserialize, Serialize};
 
@@ -337,6 +337,14 @@ pub enum StartError {
     /// The node has learned that a recovery has replaced its history.
     #[error(transparent)]
     LeftBehind(LeftBehind),
+    /// The log has no entry, and the node's incarnation [looks like a constant](Incarnation::looks_constant). The stores are
+    /// unchanged.
+    #[error(
+        "the log is empty, and the incarnation {0} is a constant: after a lost disk the node would vote as if it still had \
+         its entries. Take the identity from `open_node` of a log store in a new directory, or from `new_identity` for a \
+         log in memory"
+    )]
+    ConstantIncarnation(Incarnation),
     /// A cluster is to be created whose founders are other nodes.
     #[error("node {0} is not among the founders: name it, or start it without creating a cluster")]
     NotAFounder(NodeId),

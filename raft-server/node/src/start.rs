@@ -6,9 +6,7 @@ use raft_core::ports::{
     BootstrapFingerprint, Inbox, LogReader, LogStore, SnapshotStore, StateMachine, StorageFailure,
     Transport,
 };
-use raft_core::{
-    CompactionPolicy, Config, HardState, Identity, LogId, LogIndex, Recovered, TermRuns,
-};
+use raft_core::{CompactionPolicy, Config, Identity, LogId, LogIndex, Recovered, TermRuns};
 use tokio::sync::oneshot;
 
 use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
@@ -37,9 +35,6 @@ use crate::threads::worker::{EndTime, Worker};
 use crate::threads::{Threads, log_reader};
 use crate::witness::{is_witness_by_log, is_witness_store, mark_witness_store};
 use crate::witness_disk::{LogRoom, WitnessDisk};
-
-/// The name by which log filters select this file.
-const TARGET: &str = "raft_server::node::start";
 
 /// What a cluster that begins with a state needs.
 const SNAPSHOTS: &str = "a snapshot store for its first state";
@@ -197,10 +192,6 @@ impl Starter {
         for entry in committed.into_iter().chain(position.replays_to) {
             recovered.hard_state.commit = recovered.hard_state.commit.max(entry.index);
         }
-        // A host of many groups derives their incarnations from its own.
-        if self.host.pool.is_none() {
-            warn_of_constant_incarnation(&config, &recovered);
-        }
         let start = if is_new_group { raft_core::Node::first_start } else { raft_core::Node::new };
         let core = start(config, recovered, clock.now())?;
         self.report(&position);
@@ -262,10 +253,13 @@ impl Starter {
     ) -> Result<(LogWriter, Pending<OpenedStore>), StartError> {
         let (outcome, receiver) = oneshot::channel();
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
+        // A simulation numbers the disks of its machines.
+        let incarnation = (!self.host.is_simulated()).then_some(self.identity.incarnation);
         let (room, disk) = (self.log_room.clone(), self.disk.clone());
         let worker =
             self.start_worker(NodeThread::Log, move |queue: Arc<WorkQueue<_>>| async move {
-                let recovered = bootstrap::recover(store.as_mut(), bootstrap, applier).await;
+                let recovered =
+                    bootstrap::recover(store.as_mut(), incarnation, bootstrap, applier).await;
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
                 let room = room.filter(|_| recovered.is_ok());
                 let disk = room.and_then(|room| WitnessDisk::open(room, disk, store.as_mut()));
@@ -416,31 +410,6 @@ impl Starter {
         let (end_time, mailbox) = (Arc::clone(&self.end_time), Arc::clone(&self.mailbox));
         Worker::start(&self.thread_prefix, thread, &self.host, end_time, mailbox, work)
             .map_err(|source| StartError::Thread { part: thread.port(), source })
-    }
-}
-
-/// The highest incarnation that counts as chosen by the program. Those of
-/// [`Incarnation::created_at`](raft_core::Incarnation::created_at) are far higher.
-const CHOSEN_INCARNATION_MAX: u64 = 1 << 20;
-
-/// Warns if an empty log is used under an incarnation that the program seems to have chosen: if the node had
-/// another log under it, it votes as if it still had those entries.
-fn warn_of_constant_incarnation(config: &Config, recovered: &Recovered) {
-    const FIRST: LogId = LogId::FIRST_STATE;
-    let incarnation = config.identity().incarnation;
-    let is_new = recovered.terms.last() == LogId::ORIGIN
-        && recovered.hard_state == HardState::default()
-        || recovered
-            .memberships
-            .first()
-            .is_some_and(|first| (first.0, recovered.terms.last()) == (FIRST.index, FIRST));
-    if is_new && incarnation.get() <= CHOSEN_INCARNATION_MAX {
-        tracing::warn!(
-            target: TARGET, %incarnation,
-            "the log is empty, and the incarnation of the node looks like a constant: if its data were \
-             lost, the cluster may lose acknowledged writes. Use the identity that `open_node` of the \
-             log store returns, or `new_identity` for a log in memory"
-        );
     }
 }
 

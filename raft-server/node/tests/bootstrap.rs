@@ -3,10 +3,13 @@
 use std::path::Path;
 use std::sync::mpsc;
 
-use raft_core::ports::{BootstrapFingerprint, PeerRefusal};
-use raft_core::{ClusterId, Membership, NodeId, Settings};
-use raft_server_node::{NewCluster, NodeHandle};
-use raft_storage::{FileLogOptions, FileLogStore};
+use raft_core::ports::{BootstrapFingerprint, LogStore, PeerRefusal};
+use raft_core::{
+    ClusterId, Entry, HardState, Identity, Incarnation, LogId, LogIndex, Membership, NodeId,
+    Persist, Settings, Term,
+};
+use raft_server_node::{NewCluster, NodeBuilder, NodeHandle, SnapshotOptions, StartError};
+use raft_storage::{FileLogOptions, FileLogStore, MemLogStore, MemSnapshotStore, new_identity};
 use raft_transport_mem::Hub;
 
 use super::cluster::{WAIT_MAX, bytes};
@@ -83,4 +86,48 @@ async fn default_settings_elect_no_first_leader_without_every_founder() {
     site.start(3, |node| node.create_cluster(create())).await;
     let leader = site.nodes[&3].wait_for_leader(WAIT_MAX).await.unwrap();
     site.write(leader.get(), "a").await;
+}
+
+fn with_constant(log: &MemLogStore) -> NodeBuilder {
+    let identity =
+        Identity { incarnation: Incarnation(7), ..new_identity(ClusterId(1), NodeId(1)) };
+    patient(identity)
+        .state_machine(Machine::default())
+        .store(log.restarted())
+        .snapshots(SnapshotOptions::new(MemSnapshotStore::new()))
+        .connect(move |inbox| Ok(Hub::new().join(identity, inbox)))
+}
+
+/// Its next empty log would have the same incarnation, and vote for this one.
+#[tokio::test]
+async fn empty_log_refuses_a_constant_incarnation_however_it_begins() {
+    let ways: [fn(NodeBuilder) -> NodeBuilder; 5] = [
+        |joining| joining,
+        |node| node.bootstrap(voters(1)),
+        |node| node.bootstrap_from(voters(1), |machine| machine.capture()),
+        |node| node.create_cluster(NewCluster::empty(voters(1))),
+        |node| node.create_cluster(NewCluster::empty(voters(1)).term_floor(Term(9))),
+    ];
+    for (way, begin) in ways.into_iter().enumerate() {
+        let log = MemLogStore::new();
+        let refused = begin(with_constant(&log)).start().await.map(drop);
+        let is_named = matches!(refused, Err(StartError::ConstantIncarnation(Incarnation(7))));
+        assert!(is_named, "way {way}: {refused:?}");
+        assert_eq!(log.restarted().recover().unwrap().memberships, [], "way {way}");
+    }
+}
+
+#[tokio::test]
+async fn constant_incarnation_starts_only_with_the_entry_of_a_leader() {
+    let mut log = MemLogStore::new();
+    let hard_state = Some(HardState { term: Term(1), ..HardState::default() });
+    let first = Persist { hard_state, ..Persist::bootstrap(voters(1)) };
+    log.persist(std::slice::from_ref(&first)).unwrap();
+    let refused = with_constant(&log).start().await.map(drop);
+    assert!(matches!(refused, Err(StartError::ConstantIncarnation(_))), "{refused:?}");
+
+    let entries = vec![Entry::empty(LogId::new(Term(1), LogIndex(1)))].into();
+    log.restarted().persist(&[Persist { reset: None, entries, ..first }]).unwrap();
+    let node = with_constant(&log).start().await.unwrap();
+    node.propose_within(bytes("a"), WAIT_MAX).await.unwrap();
 }

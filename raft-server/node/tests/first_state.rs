@@ -10,7 +10,7 @@ use raft_transport_mem::Hub;
 
 use super::cluster::{WAIT_MAX, bytes};
 use super::machine::Machine;
-use super::threaded::{Ports, config, leader, membership, propose, within};
+use super::threaded::{INCARNATION, Ports, config, leader, membership, propose, within};
 
 fn imported(_: &mut dyn StateMachine) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
     Ok(Box::new(bytes("imported\n")))
@@ -98,7 +98,7 @@ async fn first_election_after_a_first_state_needs_every_voter() {
 #[tokio::test]
 async fn founder_that_lost_its_disk_and_bootstraps_again_gets_a_snapshot() {
     let (hub, machine) = (Hub::new(), Machine::default());
-    let (node, incarnation) = (NodeId(3), Incarnation(2));
+    let (node, incarnation) = (NodeId(3), Incarnation(INCARNATION.get() + 1));
     let config = config(3, |_| {});
     let config =
         Config::new(Identity { incarnation, ..config.identity() }, 3, (*config).clone()).unwrap();

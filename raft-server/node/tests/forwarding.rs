@@ -12,7 +12,7 @@ use raft_transport_mem::{Hub, MemTransport};
 use tokio::sync::mpsc;
 
 use super::cluster::{WAIT_MAX, begin, led, nodes, shut_down};
-use super::threaded::{three, within};
+use super::threaded::{INCARNATION, three, within};
 
 const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);
@@ -113,10 +113,11 @@ async fn leader_refuses_requests_of_other_terms_other_incarnations_and_removed_n
         decode::<(u8, [u8; 8], u8, Refusal)>(&response).unwrap().3
     };
     let outsider = Refusal::Membership(MembershipRefusal::NotAMember(THIRD));
-    assert_eq!(refusal(0, 1).await, Refusal::NoLeader);
-    assert_eq!(refusal(1, 2).await, outsider);
+    let own = INCARNATION.get();
+    assert_eq!(refusal(0, own).await, Refusal::NoLeader);
+    assert_eq!(refusal(1, own + 1).await, outsider);
     let removal = MembershipChange::Remove { node: THIRD };
     leader.change_membership_within(removal, None, WAIT_MAX).await.unwrap();
-    assert_eq!(refusal(1, 1).await, outsider);
+    assert_eq!(refusal(1, own).await, outsider);
     assert_eq!(leader.leadership().leader, Some(FIRST));
 }

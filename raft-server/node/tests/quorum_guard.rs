@@ -248,7 +248,8 @@ impl Inbox for EarlierRelease {
     }
 
     fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
-        const KIND: usize = 11;
+        // After the tag, the id of 8 bytes, the term, and the incarnation of 6 bytes.
+        const KIND: usize = 16;
         let mut payload = payload.to_vec();
         if payload[0] == 0 {
             payload[KIND] = if payload[KIND] == 1 { 3 } else { 99 };

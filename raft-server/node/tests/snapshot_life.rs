@@ -4,14 +4,13 @@ use std::sync::{Arc, OnceLock};
 
 use raft_core::ports::{SnapshotOffer, SnapshotResponse};
 use raft_core::{
-    Body, ClusterId, GroupId, Incarnation, InstallSnapshot, LogId, LogIndex, Message, NodeId,
-    Round, Rpc, Term,
+    Body, ClusterId, GroupId, InstallSnapshot, LogId, LogIndex, Message, NodeId, Round, Rpc, Term,
 };
 use raft_server_node::SnapshotOptions;
 use raft_storage::MemSnapshotStore;
 use raft_transport_mem::Hub;
 
-use super::threaded::{Ports, membership, within};
+use super::threaded::{INCARNATION, Ports, membership, within};
 
 /// An offer of node 1 for node 3.
 fn offer() -> SnapshotOffer {
@@ -23,7 +22,7 @@ fn offer() -> SnapshotOffer {
         cluster: ClusterId(1),
         group: GroupId(0),
         from: NodeId(1),
-        from_incarnation: Incarnation(1),
+        from_incarnation: INCARNATION,
         to: NodeId(3),
         to_incarnation: None,
         rpc: Rpc::new(Term(1), Body::InstallSnapshot(install)).expect("it is valid"),

@@ -15,7 +15,8 @@ use super::cluster::{WAIT_MAX, bytes, without_elections};
 use super::disk::{Disk, DiskStore};
 use super::machine::Machine;
 
-const INCARNATION: Incarnation = Incarnation(1);
+/// That of the first disk of every node.
+pub(crate) const INCARNATION: Incarnation = Incarnation(1 << 40);
 
 /// Waits for something that must happen.
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {

@@ -11,7 +11,7 @@ use raft_server_fixtures::tls::{CLUSTER, Issuer};
 use raft_server_service::native_port::ClientApiConfig;
 use raft_transport_mem::Hub;
 
-pub(crate) const INCARNATION: Incarnation = Incarnation(1);
+pub(crate) const INCARNATION: Incarnation = Incarnation(1 << 40);
 
 pub(crate) const fn identity(node: u64) -> Identity {
     Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(node), incarnation: INCARNATION }

@@ -59,6 +59,7 @@ pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
         | StartError::Config(_)
         | StartError::Recovery(_)
         | StartError::Missing(_)
+        | StartError::ConstantIncarnation(_)
         | StartError::OtherKind { .. }
         | StartError::WitnessWithRollback => Failure::with_sources(Exit::Config, error),
         StartError::Transport(source) => match source.downcast_ref::<TransportError>() {
