@@ -12,7 +12,7 @@ use raft_core::{ClusterId, GroupId, Membership, NodeId};
 use raft_server::certificates::{node_files, write_cluster};
 use raft_server::groups::{GroupHost, Start};
 use raft_server::typed::{InMemory, TypedHandle, TypedMachine};
-use raft_server::{Node, NodeBuilder, NodeHandle, QuicOptions, StartError};
+use raft_server::{NewCluster, Node, NodeBuilder, NodeHandle, QuicOptions, StartError};
 use raft_transport_quic::tls::TlsFiles;
 use tempfile::TempDir;
 
@@ -66,9 +66,9 @@ impl Site {
     }
 
     /// Node 1 as the only founder.
-    fn with_founder(&self, node: u64, founder: PeerAddress) -> NodeBuilder {
-        Node::over_quic(&self.data(node), &self.tls(node), ANY_PORT, [founder], Node::settings())
-            .unwrap()
+    fn founder(&self) -> NodeBuilder {
+        let cluster = NewCluster::empty(Membership::of_voters([NodeId(1)]));
+        self.builder(1, QuicOptions::default()).create_cluster(cluster)
     }
 
     /// Node 2 gets the certificate and the authority of another site.
@@ -101,7 +101,7 @@ async fn until_explained(part: &str, explain: impl AsyncFn() -> String) {
 #[tokio::test]
 async fn later_members_that_have_moved_find_each_other_without_the_founder() {
     let site = Site::new();
-    let one = start(site.with_founder(1, PeerAddress::new(NodeId(1), ""))).await;
+    let one = start(site.founder()).await;
     let mut nodes = Vec::new();
     for node in [2, 3] {
         let joining =
@@ -121,11 +121,28 @@ async fn later_members_that_have_moved_find_each_other_without_the_founder() {
     assert_eq!(write(&two).await, 3);
 }
 
+/// As before its volume is mounted. No other member runs, so none could tell it that it had data.
+#[tokio::test]
+async fn only_founder_serves_nothing_from_an_empty_directory() {
+    let site = Site::new();
+    let founder = start(site.founder()).await;
+    write(&founder).await;
+    founder.shutdown().await;
+    fs::rename(site.data(1), site.data(9)).unwrap();
+
+    let peers = vec![PeerAddress::new(NodeId(1), "")];
+    let empty = start(site.builder(1, QuicOptions::default()).peers(peers)).await;
+    empty.campaign().await;
+    assert_eq!(empty.membership().borrow().membership.size(), 0);
+    let sum = TypedHandle::<Sum>::new(empty).time_max(Duration::from_millis(100));
+    assert!(sum.read(&()).await.is_err());
+}
+
 #[tokio::test]
 async fn refused_certificate_is_explained_until_its_files_are_replaced() {
     let (site, other) = (Site::new(), Site::new());
-    let one = start(site.with_founder(1, PeerAddress::new(NodeId(1), ""))).await;
-    let two = start(other.with_founder(2, peer(&one))).await;
+    let one = start(site.founder()).await;
+    let two = start(other.builder(2, QuicOptions::default()).peers(vec![peer(&one)])).await;
     until_explained("certificate", async || two.explain().await.to_string()).await;
     other.renew_from(&site);
     one.add_member(peer(&two), WAIT_MAX).await.unwrap();

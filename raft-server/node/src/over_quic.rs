@@ -3,8 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use raft_core::ports::PeerAddress;
-use raft_core::{Membership, Settings};
+use raft_core::Settings;
 use raft_storage::{FileLogStore, FileSnapshotStore};
 use raft_transport_quic::tls::TlsFiles;
 
@@ -15,34 +14,6 @@ use crate::snapshots::SnapshotOptions;
 use crate::volume::Volume;
 
 impl Node {
-    /// Prefer [`over_quic_with`](Self::over_quic_with), which begins a cluster only when it is told to.
-    ///
-    /// This one has the default options, and [bootstraps](NodeBuilder::bootstrap) a founder whenever its directory is
-    /// empty, also after a lost disk.
-    ///
-    /// `founders` are the voters that the cluster began with, the same at every node and every start, and the node's
-    /// [`peers`](NodeBuilder::peers). A node that is not among them waits until it is added.
-    ///
-    /// # Errors
-    /// When there is no founder, the certificate is not that of a node, or a file cannot be used.
-    pub fn over_quic(
-        directory: &Path,
-        tls: &TlsFiles,
-        listen: SocketAddr,
-        founders: impl IntoIterator<Item = PeerAddress>,
-        settings: Settings,
-    ) -> Result<NodeBuilder, BoxError> {
-        let founders: Vec<_> = founders.into_iter().collect();
-        if founders.is_empty() {
-            return Err("a cluster needs at least one founder".into());
-        }
-        let first = Membership::of_voters(founders.iter().map(|founder| founder.node));
-        let builder =
-            Self::over_quic_with(directory, tls, listen, settings, QuicOptions::default())?;
-        let is_founder = builder.node().is_some_and(|node| first.contains(node));
-        Ok(if is_founder { builder.bootstrap(first) } else { builder }.peers(founders))
-    }
-
     /// A node for a program with a client protocol of its own; otherwise prefer `raft_server::service::Service`.
     ///
     /// The builder lacks only the state machine and the [`peers`](NodeBuilder::peers). It begins no cluster: without

@@ -44,7 +44,7 @@ impl CertificateLoader for TcpLoader {
 }
 
 /// Loads a certificate again whenever its files have changed, until the future is dropped. Logs the result, and warns before
-/// the certificate expires. Needs the feature `quic`. [`Node::over_quic`](crate::Node::over_quic) does this by itself.
+/// the certificate expires. Needs the feature `quic`. [`Node::over_quic_with`](crate::Node::over_quic_with) does this by itself.
 ///
 /// # Panics
 /// Outside of a Tokio runtime with timers.

@@ -7,10 +7,10 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
 use raft_core::ports::PeerAddress;
-use raft_core::{ClusterId, NodeId};
+use raft_core::{ClusterId, Membership, NodeId};
 use raft_server::certificates::{node_files, write_cluster};
 use raft_server::typed::TypedHandle;
-use raft_server::{BoxError, Node};
+use raft_server::{BoxError, Node, QuicOptions};
 use raft_server_client::loopback_ports::LoopbackPorts;
 use sqlite_example::Database;
 
@@ -192,7 +192,10 @@ async fn nodes_of_over_quic_become_a_service_one_by_one() -> Result<(), BoxError
         let peers = founders().map(|(id, at)| PeerAddress::new(id, at.to_string()));
         // With it, a node acts as one of 0.1.2.
         let builder =
-            Node::over_quic(&data, &tls, *listen, peers, Node::settings())?.allow_rollback(true);
+            Node::over_quic_with(&data, &tls, *listen, Node::settings(), QuicOptions::default())?
+                .allow_rollback(true)
+                .bootstrap(Membership::of_voters(founders().map(|(id, _)| id)))
+                .peers(peers.collect());
         let node = builder.state_machine(Database::open(&data)?).start().await?;
         old.push(TypedHandle::<Database>::new(node).time_max(WAIT_MAX));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_core::{MemberInfo, Membership, MembershipChange, NodeId};
 use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
-use raft_server_node::{Node, SnapshotOptions};
+use raft_server_node::{NewCluster, Node, SnapshotOptions};
 use raft_storage::{MemLogStore, MemSnapshotStore, new_identity};
 use raft_testkit::suite::transport::{TransportFactory, WAIT_MAX};
 use tcp_example::TcpTransport;
@@ -44,8 +44,9 @@ async fn start(ports: &mut Loopback, node: NodeId) -> TypedHandle<Register> {
         .store(MemLogStore::new())
         .snapshots(SnapshotOptions::new(MemSnapshotStore::new()))
         .connect(move |inbox| Ok(TcpTransport::start(Loopback::CLUSTER, node, listener, inbox)?));
+    // Each node starts only once. A program that restarts creates its cluster only at an operator's request.
     if FOUNDERS.contains(&node) {
-        builder = builder.bootstrap(Membership::of_voters(FOUNDERS));
+        builder = builder.create_cluster(NewCluster::empty(Membership::of_voters(FOUNDERS)));
     }
     TypedHandle::new(builder.start().await.expect("the node starts")).time_max(WAIT_MAX)
 }

@@ -51,7 +51,7 @@ impl Survivor {
         Ok(Self { recovered, reader, snapshots: None, _store: Some(Box::new(log)) })
     }
 
-    /// The survivor whose stores are files, in `log` and `snapshots` of a directory, as with `Node::over_quic`.
+    /// The survivor whose stores are files, in `log` and `snapshots` of a directory, as with `Node::over_quic_with`.
     ///
     /// # Errors
     /// When the directory has no such log, or its node runs.

@@ -248,7 +248,7 @@ fn find(config: &Config, kind: ProgramKind) -> Result<Option<NodeRecord>, Failur
         }
         (Some(record), Some(_)) => Ok(Some(record)),
         (Some(_), None) => Err(damaged(log_dir, "the log is missing")),
-        // The directory of `Node::over_quic`.
+        // The directory of `Node::over_quic_with`.
         (None, Some(identity))
             if kind == ProgramKind::Typed && !data_dir.join(STORE_DIRECTORY).exists() =>
         {
