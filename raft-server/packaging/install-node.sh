@@ -75,13 +75,13 @@ check_installed_files() {
         fail "nothing was installed: if this is the right machine, add --replace to replace$differing"
 }
 
-# The flag has no effect on a node that has started before.
+# A node that waits may be a member that has lost its disk. One that has had a leader refuses the flag itself.
 check_first_start() {
     if [ "$bootstrap" = yes ] && grep -qsx 'bootstrap none' "$data/IDENTITY"; then
         fail "nothing was installed: this node has started without --bootstrap, and waits to be added to a cluster." \
             "If that cluster exists, leave out the flag and use \`raft-server members add\` or \`members replace\`." \
-            "For a new cluster, run \`systemctl stop raft-server\`, move everything out of $data," \
-            "and run this script again"
+            "For a new cluster, run \`raft-server log bootstrap --config $configuration/node.toml\`," \
+            "and this script without the flag"
     fi
 }
 

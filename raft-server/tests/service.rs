@@ -301,6 +301,23 @@ async fn service_and_key_value_server_refuse_what_belongs_to_the_other() {
     }
 }
 
+/// A program that kept it would begin an empty cluster at a start without its volume.
+#[tokio::test]
+async fn service_refuses_bootstrap_once_it_has_had_a_leader() {
+    let site = Site::new();
+    let running = site.start(service(), "").await;
+    assert_eq!(site.client::<Sum>("web").propose(&Command::Add(2)).await.unwrap(), 2);
+    running.shut_down().await.unwrap();
+
+    let mut config = site.config(ProgramKind::Typed, "").unwrap();
+    let started = service().start(config.clone(), Surroundings::default()).await;
+    let failure = started.unwrap_err().to_string();
+    assert!(failure.contains("remove the flag --bootstrap"), "{failure}");
+    config.bootstrap = false;
+    let _running = service().start(config, Surroundings::default()).await.unwrap();
+    assert_eq!(site.client::<Sum>("web").propose(&Command::Add(1)).await.unwrap(), 3);
+}
+
 /// Sessions need an agreement of the members, which a witness must not hold up.
 #[tokio::test]
 async fn witness_opens_no_state_machine_and_its_clients_reach_the_full_member() {

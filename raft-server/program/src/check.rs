@@ -96,6 +96,10 @@ fn check_node<P: Product>(
     for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {
         lines(format_args!("warning: {warning}"));
     }
+    server::check_bootstrap(&config)?;
+    if let Some(warning) = server::bootstrap_warning(&config) {
+        lines(format_args!("warning: {warning}"));
+    }
     Ok(format!(
         "the configuration of node {} of cluster {} is valid: {} members, data in {}",
         config.node,

@@ -116,12 +116,16 @@ pub fn run_node<End: Future<Output = ()>>(
 }
 
 /// Replaces the process by a new one with the same id and arguments, so that no supervisor is needed. Returns only if it fails.
+///
+/// It is no first start, so it has no `bootstrap`. The variable overrides the key, and the flag would override the variable.
 fn restart() -> std::io::Error {
     let mut arguments = std::env::args_os();
     // After an upgrade of the package, the file of this process has no name. Linux still has it.
     let named = std::env::current_exe().ok().filter(|it| it.exists());
     let mut program = Command::new(named.unwrap_or_else(|| "/proc/self/exe".into()));
-    program.arg0(arguments.next().unwrap_or_default()).args(arguments).exec()
+    program.arg0(arguments.next().unwrap_or_default());
+    program.args(arguments.filter(|it| it != "--bootstrap" && it != "--bootstrap=true"));
+    program.env("RAFT_SERVER_BOOTSTRAP", "false").exec()
 }
 
 /// Requests SIGTERM for this process when its parent exits, which only Linux can do. The parent may have exited already.

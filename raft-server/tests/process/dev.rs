@@ -65,6 +65,19 @@ fn node_that_exits_is_reported_with_the_end_of_its_log() {
     dev().expect(1, &["node 1 has ended", "misspelt"]);
 }
 
+/// The nodes refuse `--bootstrap` then.
+#[test]
+fn first_run_that_was_interrupted_after_the_election_can_be_repeated() {
+    let directory = tempfile::tempdir().unwrap();
+    let dev = || finish(program(&["dev", "--nodes", "1", "--exit", "--dir"]).arg(directory.path()));
+    dev().success();
+    let file = directory.path().join("cluster.toml");
+    let recorded = std::fs::read_to_string(&file).unwrap();
+    let (before, after) = recorded.split_once("bootstrapped = true").unwrap();
+    std::fs::write(file, format!("{before}bootstrapped = false{after}")).unwrap();
+    dev().success();
+}
+
 /// `make demo` runs these flags where there is no terminal.
 #[test]
 fn demo_exits_by_itself_with_success() {

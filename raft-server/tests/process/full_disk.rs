@@ -95,7 +95,7 @@ impl Ballast {
 fn configure(cluster: &Cluster, node: u64, data_dir: &Path, keys: &str) {
     let plain = format!("data_dir = \"node-{node}\"");
     cluster.reconfigure(node, &plain, &format!("data_dir = {data_dir:?}"));
-    cluster.configure(node, &format!("bootstrap = true\n{keys}\n"));
+    cluster.configure(node, &format!("{keys}\n"));
 }
 
 async fn write(client: &Client, number: u64, bytes: usize, history: &mut History) {
@@ -132,7 +132,7 @@ async fn fill_up(mounts: &Path) {
     std::os::unix::fs::symlink(mounts.join("b/store"), data[1].join("store")).unwrap();
     for (node, data) in (1..).zip(&data) {
         configure(&cluster, node, data, "storage_reserve_bytes = 0\nmemory_bytes = \"128MiB\"");
-        cluster.start(node);
+        cluster.start_with(node, true);
     }
     let client = cluster.client();
     cluster.leader(&client).await;
@@ -162,7 +162,7 @@ async fn fill_up(mounts: &Path) {
     }
 
     for node in [1, 2] {
-        cluster.start(node);
+        cluster.start_with(node, false);
     }
     cluster.leader(&client).await;
     write(&client, number, 64, &mut history).await;
@@ -250,14 +250,14 @@ async fn fall_below_the_reserve(mounts: &Path) {
         };
         cluster.until(&client, node, becomes_short).await;
     }
-    cluster.start(3);
+    cluster.start_with(3, false);
     for node in [1, 2] {
         cluster.until(&client, node, |report| report.leader.is_some_and(|l| l.get() == 3)).await;
     }
     client.put(put_of("a", "2")).await.unwrap();
     cluster.kill(leader);
     cluster.kill(3);
-    cluster.start(leader);
+    cluster.start_with(leader, false);
     cluster.until(&client, 3 - leader, |report| report.leader.is_some_and(|l| l.get() != 3)).await;
     assert_eq!(client.get("a".into()).await.unwrap().value.unwrap().value, "2");
     cluster.stop();
@@ -301,7 +301,7 @@ async fn install_without_space(mounts: &Path) {
 
     let [of_leader, of_follower] =
         ["a", "b"].map(|name| Ballast::leaving(RESERVE_BYTES / 2, &mounts.join(name)));
-    cluster.start(2);
+    cluster.start_with(2, false);
     until_line_logged(&cluster, 1, &["no snapshot taken", "free some space"]).await;
     // RocksDB has released a write-ahead log at the start.
     let is_short = |report: &StatusReport| {

@@ -1,4 +1,4 @@
-//! Nodes that lost their disks while `bootstrap` is still in their configurations.
+//! Nodes that lost their disks and are started with `--bootstrap` again.
 
 use super::cluster::Cluster;
 use super::http::get_from;

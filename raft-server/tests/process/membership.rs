@@ -90,7 +90,7 @@ fn longer_list_of_members_changes_no_membership() {
         assert!(cluster.terminate(node).success());
         cluster.list_members(node, &[1, 2, 3, 4, 5]);
         let checked = cluster.check(node, &[]).stderr;
-        cluster.start_with(node, node == 1);
+        cluster.start(node);
         cluster.until_status(node, |report| report.leader.is_some());
         for (printed, known) in [
             (checked, "at the last start it had 1, 2, 3"),

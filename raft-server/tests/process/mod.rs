@@ -14,6 +14,7 @@ mod crash_loop;
 mod dashboard;
 mod dev;
 mod fake_node;
+mod first_start;
 mod forwarding;
 mod full_disk;
 mod history;

@@ -91,7 +91,7 @@ fn server_starts_on_a_full_disk_and_passes_on_the_only_copy() {
         cluster.kill(3);
         fs::remove_file(disk.join("data/log/RESERVE")).unwrap();
         fill(disk);
-        cluster.start(3);
+        cluster.start_with(3, false);
         cluster.start(2);
         cluster.expect_written(0..40);
         cluster.write_keys([40]);

@@ -32,8 +32,11 @@ pub struct Config {
     pub(crate) log_store: Option<LogStoreKind>,
     /// The memory that the node may use.
     pub memory: MemoryBudget,
-    /// Whether an empty data directory becomes that of a member of a new cluster.
+    /// Whether an empty data directory becomes that of a member of a new cluster. Beside a log that has had a leader, the
+    /// start fails.
     pub bootstrap: bool,
+    /// Whether `bootstrap` was set, and self-repair has turned it off.
+    pub(crate) ignores_bootstrap: bool,
     /// Whether a new node creates the directory `member`, as with etcd's flags.
     pub creates_member: bool,
     /// Whether a new node records that it has had etcd's `--force-new-cluster`.
@@ -105,6 +108,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Whether the operator has set `bootstrap`. With etcd's flags the data directory decides instead.
+    pub(crate) const fn has_bootstrap_setting(&self) -> bool {
+        (self.bootstrap || self.ignores_bootstrap) && !self.creates_member
+    }
+
     /// The address of the JSON port, if it is open. A witness has none.
     #[must_use]
     pub fn json_address(&self) -> Option<SocketAddr> {

@@ -123,8 +123,9 @@ settings! {
         /// The directory that holds the Raft log, the state machine and the snapshots. The node creates it with mode
         /// 0700.
         data_dir: PathBuf, "RAFT_SERVER_DATA_DIR", Directory, required, "-";
-        /// If the data directory is empty, start a new cluster that consists of `members`. Set this for the first start
-        /// of each initial member. Without it, a node with an empty data directory waits until a leader adds it.
+        /// If the data directory is empty, start a new cluster that consists of `members`. Set this only for the first
+        /// start of each initial member: once the log has had a leader, a start with it fails. Without it, a node with an
+        /// empty data directory waits until a leader adds it.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         bootstrap: bool, "RAFT_SERVER_BOOTSTRAP", Boolean, value(bool::default()), "-";
         /// Let a majority of `members` elect the first leader. Otherwise the first election needs every member.

@@ -157,6 +157,6 @@ fn waiting(config: &Config, incarnation: Incarnation) -> String {
         "this node has no membership and waits for a leader that admits it: run `{PROGRAM} members \
          add {own}` or, if it is a member that has lost its data, `{PROGRAM} \
          members replace {node} --incarnation {incarnation}`; for the first start of a new cluster, \
-         start with --bootstrap and another data directory"
+         run `{PROGRAM} log bootstrap` at each founder"
     )
 }

@@ -90,6 +90,17 @@ fn retired(retirement: Retirement) -> Failure {
     Failure::new(Exit::Config, message)
 }
 
+/// The setting `bootstrap` for a node that belongs to a cluster.
+pub(super) fn bootstrap_beside_data(data_dir: &Path) -> Failure {
+    let message = format!(
+        "bootstrap is set, but {} belongs to a member of a cluster: remove the flag --bootstrap, the key bootstrap and the \
+         variable RAFT_SERVER_BOOTSTRAP, and start the node with the same data. The setting is for the first start only: \
+         after a lost or unmounted disk it would begin an empty cluster",
+        data_dir.display()
+    );
+    Failure::new(Exit::Config, message)
+}
+
 /// A start after the node has yielded under release 0.1.4 or earlier, which record that in the identity file.
 pub(super) fn yielded_before(history: raft_server_node::HistoryId) -> Failure {
     let message = format!(

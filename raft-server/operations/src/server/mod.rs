@@ -31,7 +31,7 @@ mod witness;
 pub use directory::{Directory, Prepared};
 pub use early_probes::answer_probes;
 pub use failure::{client_api_failure, names_missing_file, open_failure};
-pub use founding::order_bootstrap;
+pub use founding::{bootstrap_warning, check_bootstrap, order_bootstrap};
 pub use member_list::{MembersOf, difference};
 pub use node_start::{Connect, load_certificate};
 pub(crate) use open::TYPED_STORE;

@@ -11,7 +11,7 @@ use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::data_directory::{self, DirectoryLock, IdentityFile, Stage, wait_until_unlocked};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
-use super::failure::{open_failure, yielded_before};
+use super::failure::{bootstrap_beside_data, open_failure, yielded_before};
 use super::member_list::{MembersOf, difference};
 use super::recovered_log::RecoveredLog;
 use super::{bootstrap_request, moved_members};
@@ -86,7 +86,8 @@ impl<M> Opened<M> {
     ///
     /// A new data directory is a new incarnation of the node. With `bootstrap` its log becomes that
     /// of a member of a new cluster; the cluster refuses it if it has admitted another incarnation of
-    /// this node. Without, the node waits for a leader that adds it.
+    /// this node. Without, the node waits for a leader that adds it. A log that has had a leader refuses
+    /// `bootstrap`, so that the setting cannot stay until a start without the disk.
     pub(super) fn open(
         config: &Config,
         storage: &impl Storage<Machine = M>,
@@ -97,7 +98,7 @@ impl<M> Opened<M> {
         let is_ordered = is_given && !config.creates_member;
         let ordered = Config { bootstrap: config.bootstrap || is_ordered, ..config.clone() };
         let remove = || if is_given { bootstrap_request::remove(&config.data_dir) } else { Ok(()) };
-        Self::open_all(&ordered, storage, is_ordered)
+        Self::open_all(&ordered, storage, config.has_bootstrap_setting())
             .and_then(|opened| remove().map(|()| opened))
             .map_err(|failure| failure.because(ownership::cause_of_failure(&config.data_dir)))
     }
@@ -105,7 +106,7 @@ impl<M> Opened<M> {
     fn open_all<S: Storage<Machine = M>>(
         config: &Config,
         storage: &S,
-        is_ordered: bool,
+        has_bootstrap_setting: bool,
     ) -> Result<Self, Failure> {
         let log_dir = config.data_dir.join(LOG_DIRECTORY);
         let mut record = find(config, S::KIND)?.map_or_else(|| create(config, S::KIND), Ok)?;
@@ -137,8 +138,12 @@ impl<M> Opened<M> {
             .map_err(|error| open_failure(&error))?;
         let unreadable = |error| Failure::with_sources(Exit::Storage, &error);
         let mut log = RecoveredLog::read(log).map_err(unreadable)?;
+        if has_bootstrap_setting && log.has_had_leader() {
+            return Err(bootstrap_beside_data(&config.data_dir));
+        }
+        let is_ordered = config.bootstrap && !config.creates_member;
         if is_ordered && record.bootstrap.is_none() && log.is_untouched() {
-            // The node has waited for this order.
+            // The node has only waited so far.
             (record.stage, record.bootstrap) = (Stage::Creating, fingerprint(config));
             write(&record, &config.data_dir)?;
         }
@@ -154,9 +159,6 @@ impl<M> Opened<M> {
                 write(&record, &config.data_dir)?;
             }
             Stage::Ready => {
-                if config.bootstrap {
-                    tracing::warn!(target: TARGET, "bootstrap has no effect: the data directory holds data");
-                }
                 let listed = config.member_ids();
                 if record.members != listed
                     && let Some(members) = log.membership().map(Membership::members)
@@ -311,7 +313,7 @@ fn check_same_creation(config: &Config, record: &NodeRecord) -> Result<(), Failu
     }
     let message = format!(
         "the first start of this node was interrupted, and bootstrap or members had other values \
-         then: remove {}, which holds nothing yet, and start again",
+         then: repeat it with those values, or remove {}, which holds nothing yet, and start again",
         config.data_dir.display()
     );
     Err(Failure::new(Exit::Config, message))

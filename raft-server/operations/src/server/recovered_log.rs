@@ -35,6 +35,11 @@ impl RecoveredLog {
         self.membership().filter(|_| !has_entries).map(|membership| &membership.voters)
     }
 
+    /// Whether it has an entry, or a term of a cluster that this node is no founder of.
+    pub(super) fn has_had_leader(&self) -> bool {
+        self.first_voters().is_none() && !self.is_untouched()
+    }
+
     /// Whether it has no membership, no entry and no term.
     pub(super) fn is_untouched(&self) -> bool {
         let is_empty =

@@ -9,7 +9,7 @@ use raft_server_operations::certificates::{Certificate, Host, REVOKED_FILE, Trus
 use raft_server_operations::config;
 use raft_server_operations::config::{Config, Settings};
 use raft_server_operations::process::exit::{Exit, Failure};
-use raft_server_operations::server::Storage;
+use raft_server_operations::server::{Storage, bootstrap_warning};
 use raft_server_operations::terminal::printable::one_line;
 use raft_server_protocol::program_name::PROGRAM;
 use raft_transport_quic::tls::{TlsFiles, TlsIdentity, TlsLoader};
@@ -87,6 +87,7 @@ impl Files {
         let (config, warnings) = config::load_for(P::Storage::KIND, above.clone(), Some(path))
             .map_err(|error| error.to_string())?;
         findings.warn(warnings.iter().map(ToString::to_string));
+        findings.warn(bootstrap_warning(&config));
         let key_warning = config.tls.as_ref().and_then(TlsFiles::key_warning);
         findings.warn(key_warning.into_iter().chain(etcd_host_warning(&config)));
         let loaded = identity::read(&config);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use raft_core::{ClusterId, MEMBERS_MAX, NodeId};
 use raft_server_client::loopback_ports::LoopbackPorts;
 use raft_server_operations::config::AUTO_COMPACTION_OF_NEW_CLUSTERS;
+use raft_server_operations::data::node_record::NodeRecord;
 use raft_server_protocol::certificates::{Authority, CertificateError, Validity};
 use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::data_directory::{DirectoryError as LockError, DirectoryLock};
@@ -170,9 +171,10 @@ impl DevDirectory {
         self.path.join(CLIENT_FILE)
     }
 
-    /// Whether empty data directories may be initialised: until all nodes have been up once.
-    pub(super) const fn may_bootstrap(&self) -> bool {
-        !self.cluster.bootstrapped
+    /// Whether a node still has to become a founder. An interrupted first run may have had a leader without recording that.
+    pub(super) fn may_bootstrap(&self, id: u64) -> bool {
+        let record = NodeRecord::read(&self.path.join(format!("node-{id}")));
+        !self.cluster.bootstrapped && !record.is_ok_and(|it| it.is_some_and(|it| it.is_ready()))
     }
 
     /// Checks that the ports of all nodes are free. Otherwise the processes that use them would respond to
@@ -377,10 +379,10 @@ mod tests {
         drop(first);
         let mut again = DevDirectory::open(directory.path(), ANY).unwrap();
         assert_eq!(addresses(&again), before);
-        assert!(again.may_bootstrap());
+        assert!(again.may_bootstrap(1));
         again.bootstrapped().unwrap();
         drop(again);
-        assert!(!DevDirectory::open(directory.path(), ANY).unwrap().may_bootstrap());
+        assert!(!DevDirectory::open(directory.path(), ANY).unwrap().may_bootstrap(1));
         let five =
             ClusterOptions { nodes: Some(5), base_port: None, is_typed: false, has_witness: false };
         assert!(matches!(

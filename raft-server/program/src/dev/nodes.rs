@@ -67,7 +67,7 @@ impl Nodes {
             .stderr(log)
             .process_group(0)
             .kill_on_drop(true);
-        if directory.may_bootstrap() {
+        if directory.may_bootstrap(node.id) {
             command.arg("--bootstrap");
         }
         if node.etcd.is_none() {

@@ -34,6 +34,7 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
         let command = install_command(&args.out.join(format!("node-{id}")), (id, host));
         text += &format!("     {command} --bootstrap\n");
     }
+    text += "   --bootstrap creates the cluster: put it into no script or unit that runs again.\n";
     if args.listen.is_some() {
         text +=
             "   Add --behind-nat on a machine that does not itself have the address of its node.\n";

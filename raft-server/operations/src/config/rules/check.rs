@@ -50,7 +50,6 @@ pub(in crate::config) fn check(
     let self_repair = self_repair::probation(&mut settings, &peer_rules, &mut findings);
     let data_dir =
         findings.path("data_dir", settings.data_dir, "the directory for the log and the state");
-    let storage_reserve_bytes = reserve_bytes(settings.storage_reserve_bytes, &data_dir);
     let config = Config {
         creates_member: false,
         is_forced: false,
@@ -61,10 +60,12 @@ pub(in crate::config) fn check(
         self_repair,
         cluster,
         node,
+        storage_reserve_bytes: reserve_bytes(settings.storage_reserve_bytes, &data_dir),
         data_dir,
         log_store: settings.log_store,
         memory,
         bootstrap: settings.bootstrap.unwrap_or_default(),
+        ignores_bootstrap: findings.warnings.contains(&Warning::BootstrapIgnored),
         allows_rollback: settings.allow_rollback.unwrap_or_default(),
         cluster_token: settings.cluster_token,
         confirmed_history,
@@ -82,7 +83,6 @@ pub(in crate::config) fn check(
         roles,
         raft,
         queues: queues(settings.batch_delay, &mut findings),
-        storage_reserve_bytes,
         snapshot_bytes_per_second_max: snapshot_rate(settings.snapshot_bytes_per_second),
         recording_bytes,
         recording_directory_bytes,
