@@ -38,7 +38,8 @@ impl NodeBuilder {
     /// States that this program supports the versions up to `version` of something, such as its commands. Once every member
     /// does, the leader commits an [`Agreement`](crate::Agreement), and nodes without that version are refused from then on.
     ///
-    /// A node has at most 8 names, of at most 32 letters, digits and `-_.`; otherwise it does not start.
+    /// A node has at most 8 names, of at most 32 letters, digits and `-_.`; otherwise it does not start. A
+    /// [managed](Self::managed) state machine takes two of them.
     #[must_use]
     pub fn supports(mut self, name: &str, version: u64) -> Self {
         self.life.supports.insert(name.to_owned(), version);

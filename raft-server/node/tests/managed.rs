@@ -289,6 +289,44 @@ async fn program_without_the_version_of_its_log_stops_and_changes_nothing() {
     assert_eq!(three.sum().await, 1);
 }
 
+/// Both clusters have the same terms and indexes. A client of the first one may still run.
+#[tokio::test(start_paused = true)]
+async fn cluster_that_is_created_anew_gives_out_no_session_id_again() {
+    let mut site = Site::default();
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        let builder = site.builder(1).bootstrap(voters(&[1]));
+        let node = builder.managed(first()).start().await.unwrap();
+        ids.push(node.open_session_within("web", LONG).await.unwrap());
+        site.nodes.insert(1, node);
+        site.wipe(&[1]).await;
+    }
+    assert_ne!(ids[0], ids[1]);
+}
+
+/// Version 0 stands for release 0.1.4, which stops at an entry that names the history.
+#[tokio::test(start_paused = true)]
+async fn session_ids_depend_on_the_history_once_no_member_can_be_rolled_back() {
+    let mut three = Three::default();
+    for id in 1..=3 {
+        three.restart_with(id, |it| it.managed(first()).supports("session-ids", 0)).await;
+    }
+    let names_the_history = async |three: &Three| {
+        let session = three.open().await.session;
+        let at = three.node(1).status().await.raft.last_log;
+        session != Prng::new(at.term.get()).next_u64().wrapping_add(at.index.get())
+    };
+    let earlier = three.open().await;
+    for id in 1..=3 {
+        three.restart(id, both().upgrade_on_command(true)).await;
+        assert!(!names_the_history(&three).await, "with node {id}");
+    }
+    three.leader().upgrade(LONG).await.unwrap();
+    sleep(LONG).await;
+    assert!(names_the_history(&three).await);
+    assert_eq!(three.add(1, earlier).await, Ok(10));
+}
+
 /// The first leader serves reads while it waits for the third founder, and has agreed on nothing yet.
 #[tokio::test(start_paused = true)]
 async fn new_cluster_never_refuses_a_session_as_not_managed() {

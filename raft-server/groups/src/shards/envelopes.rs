@@ -22,11 +22,11 @@ impl Machine {
                 Ok(self.set_version(id, version).map(|()| Bytes::new())?)
             }
             Due::Nothing => Ok(Bytes::new()),
-            Due::Open(owner) if self.record.shard.frozen().is_none() => {
+            Due::Open(owner, _) if self.record.shard.frozen().is_none() => {
                 let session = self.sessions_mut()?.record.open(owner, id, history.unwrap_or(0));
                 Ok(Outcome::Opened(session).before(&[]))
             }
-            Due::Open(_) => Ok(Outcome::OtherVersion.before(&[])),
+            Due::Open(..) => Ok(Outcome::OtherVersion.before(&[])),
             Due::RecordLost => Err(StorageFailure::of(
                 "this member lacks the sessions of its shard: destroy it, and replace it",
             ))?,

@@ -12,7 +12,7 @@ use super::retries::Attempts;
 use crate::consistency::{AppliedCommand, Consistency};
 use crate::error::{CommandError, ProposeError};
 use crate::managed::envelope::{CommandId, Envelope, ID_REUSED, MARK, Outcome, Timing};
-use crate::managed::view::{AGREEMENT, ManagedView, ViewState};
+use crate::managed::view::{AGREEMENT, ManagedView, SESSION_IDS, ViewState};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::managed";
@@ -46,10 +46,29 @@ impl NodeHandle {
     /// Those of [`propose`](Self::propose), and [`CommandError::NotManaged`].
     pub async fn open_session(&self, owner: &str) -> Result<u64, CommandError> {
         self.begun().await?;
-        match Outcome::of(&self.propose(Envelope::Open { owner }.around(&[])).await?) {
-            (Outcome::Opened(session), _) => Ok(session),
-            (Outcome::OtherVersion, _) => Err(ProposeError::from(Refusal::NotReady).into()),
-            (other, _) => unreachable!("{other:?} is not the outcome of opening a session"),
+        loop {
+            let opening = self.opening(owner);
+            let session = match Outcome::of(&self.propose(opening.around(&[])).await?) {
+                (Outcome::Opened(session), _) => session,
+                (Outcome::OtherVersion, _) => {
+                    return Err(ProposeError::from(Refusal::NotReady).into());
+                }
+                (other, _) => unreachable!("{other:?} is not the outcome of opening a session"),
+            };
+            // The identity of a new history may have been committed just before the entry.
+            if opening == self.opening(owner) {
+                return Ok(session);
+            }
+        }
+    }
+
+    /// The entry that opens a session, by what this node knows to be committed.
+    fn opening<'a>(&self, owner: &'a str) -> Envelope<'a> {
+        let status = self.history_now();
+        let is_agreed = status.agreements.get(SESSION_IDS).is_some_and(|it| it.version >= 1);
+        match status.id {
+            Some(id) if is_agreed => Envelope::OpenInHistory { owner, history: id.0 },
+            Some(_) | None => Envelope::Open { owner },
         }
     }
 

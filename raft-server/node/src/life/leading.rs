@@ -10,7 +10,7 @@ use super::introduction::hash;
 use super::own::Own;
 use crate::history::origin;
 use crate::history::record::{Agreement, History, Recorded};
-use crate::managed::view::{AGREEMENT, ManagedView};
+use crate::managed::view::{AGREEMENT, ManagedView, SESSION_IDS};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::life";
@@ -188,9 +188,15 @@ impl<'a> View<'a> {
             let agreed = self.own.agreements.get(name).map(|it| it.version);
             let managed = self.managed.filter(|_| name == AGREEMENT);
             agreed >= Some(*version)
+                || self.is_deferred(name)
                 || managed.is_some_and(|it| agreed >= Some(it.version_wanted().into()))
                     && !self.members().filter_map(|it| it.1).any(|it| self.holds_back(it))
         })
+    }
+
+    /// Whether an agreement waits for the order to upgrade. It would end the rollback to a program with an earlier library.
+    fn is_deferred(self, name: &str) -> bool {
+        name == SESSION_IDS && self.managed.is_some_and(|it| it.version_wanted() < it.version_max)
     }
 
     /// Whether a full member has stated a lower version than this node.
@@ -223,6 +229,7 @@ impl<'a> View<'a> {
                 supports.iter().find(|it| it.0 == *name).map(|it| it.1)
             };
             (Some(*own) > agreed).then_some(())?;
+            (is_founding || !self.is_deferred(name)).then_some(())?;
             let managed = self.managed.filter(|_| name == AGREEMENT);
             // A program without the version of its log stops while it replays that log.
             let has_replayed =

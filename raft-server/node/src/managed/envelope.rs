@@ -39,6 +39,11 @@ pub(crate) enum Envelope<'a> {
     },
     /// An entry of a version with a context follows. Without one this is a tick, in which timers fire.
     Timed(#[serde(borrow)] Timing<'a>),
+    /// As `Open`, with an id that no other history gives out. Written once the members have agreed on it.
+    OpenInHistory {
+        owner: &'a str,
+        history: u64,
+    },
 }
 
 /// What the context of an entry is made of.

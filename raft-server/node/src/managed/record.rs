@@ -42,8 +42,8 @@ pub enum Due<'a> {
     Begin(u32),
     /// The state is migrated to this version.
     Switch(u32),
-    /// A session of this owner is opened.
-    Open(&'a str),
+    /// A session of this owner is opened, in this history if the entry names one.
+    Open(&'a str, Option<u64>),
     /// This command is executed.
     Execute(Option<CommandId<'a>>, Bytes),
     /// An earlier attempt was executed. This is the response.
@@ -85,7 +85,10 @@ impl Record {
             (_, None) => Due::RecordLost,
             (Envelope::Switch(to), Some(from)) if to > from => Due::Switch(to),
             (Envelope::Switch(_), Some(_)) => Due::Nothing,
-            (Envelope::Open { owner }, Some(_)) => Due::Open(owner),
+            (Envelope::Open { owner }, Some(_)) => Due::Open(owner, None),
+            (Envelope::OpenInHistory { owner, history }, Some(_)) => {
+                Due::Open(owner, Some(history))
+            }
             (Envelope::Command { version, id }, Some(current)) => {
                 match id.and_then(|id| self.earlier_attempt(id)) {
                     Some(Ok(response)) => Due::Repeated(response),
@@ -97,8 +100,9 @@ impl Record {
         })
     }
 
-    /// Opens a session, in place of the one that was unused for longest if there are too many. Logs whose records may be
-    /// [merged](Self::merge) have the same terms and indexes, so each needs a `salt` of its own.
+    /// Opens a session, in place of the one that was unused for longest if there are too many. Other logs have the same terms
+    /// and indexes: that of a cluster which is created anew, and those whose records may be [merged](Self::merge). So each needs a
+    /// `salt` of its own.
     pub fn open(&mut self, owner: &str, at: LogId, salt: u64) -> u64 {
         if self.by_owner.get(owner).is_some_and(|own| own.len() >= SESSIONS_OF_OWNER_MAX) {
             self.evict(|other| other == owner);

@@ -26,6 +26,9 @@ const TARGET: &str = "raft_server::node::managed";
 /// The name under which the members agree on the version.
 pub(crate) const AGREEMENT: &str = "state-machine";
 
+/// The name under which they agree that the id of a session depends on the history. The ids of a shard always do.
+pub(crate) const SESSION_IDS: &str = "session-ids";
+
 /// The versions of digests of outputs. Equal outputs do not show that states are equal again.
 pub(crate) const OF_OUTPUTS: std::ops::Range<u32> = 2 << 30..3 << 30;
 

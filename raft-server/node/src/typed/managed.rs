@@ -23,7 +23,7 @@ use crate::managed::envelope::{CommandId, ID_REUSED, Outcome, Timing};
 use crate::managed::record::{Due, Record};
 use crate::managed::record_file::{CHANGE, RecordFile};
 use crate::managed::stored::{Prefixed, Stored, state_check};
-use crate::managed::view::{ManagedView, OF_OUTPUTS};
+use crate::managed::view::{ManagedView, OF_OUTPUTS, SESSION_IDS};
 use crate::managed::waiters::Affected;
 
 const RECORD_LOST: &str = "its file `sessions` is lost: replace this member";
@@ -62,7 +62,9 @@ impl NodeBuilder {
     /// switches to the machine's latest version once every member contains it. Propose with a [`TypedHandle`](super::TypedHandle).
     #[must_use]
     pub fn managed<M: Versioned>(self, machine: Managed<M>) -> Self {
-        self.managed_through(Arc::clone(&machine.view)).state_machine(machine)
+        self.managed_through(Arc::clone(&machine.view))
+            .supports(SESSION_IDS, 1)
+            .state_machine(machine)
     }
 
     /// For a host whose state machine keeps the [record](crate::hosted::ManagedRecord) itself, as a shard does.
@@ -202,8 +204,9 @@ impl<M: Versioned> Managed<M> {
                 self.set_version(at, to)?;
             }
             Due::Nothing => {}
-            Due::Open(owner) => {
-                return Ok(Outcome::Opened(self.record.open(owner, at, 0)).before(&[]));
+            Due::Open(owner, history) => {
+                let session = self.record.open(owner, at, history.unwrap_or(0));
+                return Ok(Outcome::Opened(session).before(&[]));
             }
             Due::Execute(id, command) => {
                 let output = self.execute(at, (id, timing.and_then(|it| it.caller)), &command)?;
