@@ -70,6 +70,7 @@ mod test_store;
 pub use error::{CallError, OpenError, ReadError};
 pub use format::version4::{COMMAND_RULES, Version4};
 pub use format::version5::Version5;
+pub use format::version6::Version6;
 pub use machine::KvStateMachine;
 pub use maintenance::digests::{DAMAGED_DIGEST, digest_time};
 pub use options::KvOptions;

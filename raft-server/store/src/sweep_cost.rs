@@ -11,6 +11,7 @@ use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 use rocksdb::{WaitForCompactOptions, WriteBatch};
 use tempfile::TempDir;
 
+use crate::apply::context::Context;
 use crate::apply::store::Store;
 use crate::apply::{etcd, native};
 use crate::etcd_types::etcd::{LeaseRequest, PutRequest};
@@ -94,7 +95,7 @@ fn sweep_that_begins_again_forgets_a_deletion_that_rocksdb_has_freed() {
     let mut store = Filled::new();
     let range = KeyRange::Prefix("1".into());
     let delete = commands::Op::DeleteRange(DeleteRange { range, prev_kv: false });
-    native::apply(&mut store.store, LogId::ORIGIN.index, &delete, &Rules::CURRENT).unwrap();
+    native::apply(&mut store.store, LogId::ORIGIN, &delete, Context::of(&Rules::CURRENT)).unwrap();
     let revision = store.store.state.revision;
     store.store.compact(revision).unwrap();
     store.store.write().unwrap();
@@ -266,7 +267,8 @@ fn many_small_keys_that_are_deleted_are_freed() {
     for has_samples in [true, false] {
         let mut store = Filled::new();
         let mut run = |op| {
-            native::apply(&mut store.store, LogId::ORIGIN.index, &op, &Rules::CURRENT).unwrap();
+            native::apply(&mut store.store, LogId::ORIGIN, &op, Context::of(&Rules::CURRENT))
+                .unwrap();
         };
         for number in 0..2_000 {
             let key = format!("2000/{number}").into();
@@ -353,7 +355,8 @@ impl Filled {
         for key in keys {
             let (key, value) = (format!("{key:04}").into(), Bytes::from_static(&VALUE));
             let put = commands::Op::Put(Put { key, value, prev_kv: false });
-            native::apply(&mut self.store, LogId::ORIGIN.index, &put, &Rules::CURRENT).unwrap();
+            native::apply(&mut self.store, LogId::ORIGIN, &put, Context::of(&Rules::CURRENT))
+                .unwrap();
         }
         self.store.write().unwrap();
     }

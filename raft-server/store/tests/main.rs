@@ -21,3 +21,4 @@ mod store;
 mod suite;
 mod txn;
 mod version3;
+mod version6;

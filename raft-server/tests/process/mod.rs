@@ -41,6 +41,7 @@ mod recover;
 mod removed_node;
 mod repeated_recovery;
 mod self_repair;
+mod sessions;
 mod settings;
 mod setup;
 mod shutdown;

@@ -15,7 +15,7 @@ use raft_server_port::PortConfig;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::{ClientApi, ClientApiConfig};
 use raft_server_store::access::Access;
-use raft_server_store::{COMMAND_RULES, KvReader, Version5};
+use raft_server_store::{COMMAND_RULES, KvReader, Version6};
 
 use super::environment::{Data, Environment};
 use super::etcd_port::{self, EtcdFiles};
@@ -101,7 +101,7 @@ async fn open(config: &Config, data: Option<Data>) -> Result<(Prepared, KvReader
         let reader = store.reader();
         (Prepared { builder: node.builder.state_machine(store), ..node }, reader)
     };
-    node.builder = node.builder.supports(COMMAND_RULES, Version5::VERSION.into());
+    node.builder = node.builder.supports(COMMAND_RULES, Version6::VERSION.into());
     Ok((node, reader))
 }
 

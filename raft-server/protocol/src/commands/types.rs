@@ -45,7 +45,7 @@ impl fmt::Display for Revision {
     }
 }
 
-/// The id of a client session: the log index of the command that opened it. It is never reused.
+/// The id of a client session: no other session gets it, in this cluster or in one that replaces it.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]

@@ -16,9 +16,9 @@ use raft_server_port::budgets::LARGE_BYTES;
 use raft_server_protocol::commands::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
-use raft_server_store::etcd_types;
 use raft_server_store::etcd_types::store::Account;
 use raft_server_store::etcd_types::{Error, store};
+use raft_server_store::{Version6, etcd_types};
 use tokio::sync::Semaphore;
 
 use crate::service::{NoOutput, Parts, Proposal, Retry};
@@ -35,8 +35,10 @@ const SESSION_PAUSE: Duration = Duration::from_millis(100);
 const OWN_SESSIONS_MAX: usize = 64;
 /// Those with a large command, which may wait long for its admission. The others remain for small ones.
 const LARGE_SESSIONS_MAX: usize = 32;
-/// What a session adds to a command: two numbers of variable length, and a byte for a longer length.
-const SESSION_BYTES_MAX: usize = 21;
+/// What a session adds to a command: its id, the serial and the owner.
+const SESSION_BYTES_MAX: usize = 40;
+/// Owns the sessions of the nodes. No certificate has this name.
+const NODES: &str = "";
 
 /// Proposes the commands of all clients of a node.
 #[derive(Debug)]
@@ -47,6 +49,15 @@ pub(super) struct Commands {
     own_sessions: Semaphore,
     large_sessions: Semaphore,
     idle_sessions: Mutex<Vec<SessionSerial>>,
+}
+
+/// Who sends a command.
+#[derive(Clone, Copy)]
+pub(super) struct Sender<'a> {
+    /// The name in its certificate, which owns its sessions.
+    pub(super) name: &'a str,
+    /// The store checks the rights of this account, if there is one.
+    pub(super) account: Option<&'a Account>,
 }
 
 /// Why a command has no output.
@@ -69,13 +80,12 @@ impl Commands {
         }
     }
 
-    /// Proposes a command, whose binary form is `encoded`, and returns its output. The store checks the rights of
-    /// the account, if there is one.
+    /// Proposes a command, whose binary form is `encoded`, and returns its output.
     pub(super) async fn propose(
         &self,
         command: &Command,
         encoded: Bytes,
-        account: Option<&Account>,
+        sender: Sender<'_>,
     ) -> Result<Output, CommandError> {
         let leads = self.services.node.leadership().role == RoleKind::Leader;
         let retry = match command {
@@ -87,10 +97,50 @@ impl Commands {
             Command { session: None, op } => {
                 let bytes = encoded.len() + SESSION_BYTES_MAX;
                 drop(encoded);
-                return Box::pin(self.in_own_session(op, bytes, account)).await;
+                return Box::pin(self.in_own_session(op, bytes, sender.account)).await;
             }
         };
-        self.output(&proposal(command, encoded, account), retry).await
+        if command.op == Op::OpenSession {
+            return Box::pin(self.open(command, sender, retry)).await;
+        }
+        self.output(&self.proposal(command, encoded, sender, None), retry).await
+    }
+
+    /// A new history commits its identity and its agreements just before its first command. A node that did not know them
+    /// yet has opened a session whose id an earlier history may have given out, so it opens another one.
+    async fn open(
+        &self,
+        command: &Command,
+        sender: Sender<'_>,
+        retry: Retry,
+    ) -> Result<Output, CommandError> {
+        loop {
+            let history = self.services.proposer.history_of_sessions();
+            let proposal = self.proposal(command, command.encode(), sender, history);
+            let output = self.output(&proposal, retry).await?;
+            if history == self.services.proposer.history_of_sessions() {
+                return Ok(output);
+            }
+        }
+    }
+
+    /// With an account, the store applies the command if that still has the rights.
+    fn proposal(
+        &self,
+        command: &Command,
+        mut encoded: Bytes,
+        sender: Sender<'_>,
+        history: Option<u64>,
+    ) -> Proposal {
+        if let Some(account) = sender.account {
+            let op = Some(store::command::Op::Checked(encoded));
+            encoded = store::Command { account: Some(account.clone()), op }.to_bytes();
+        }
+        if command.session.is_some() || command.op == Op::OpenSession {
+            let owner = Some(Version6::owner_named(sender.name));
+            encoded = self.services.proposer.entry(Version6 { command: encoded, owner, history });
+        }
+        Proposal { command: encoded, space_use: command.space_use() }
     }
 
     async fn output(&self, proposal: &Proposal, retry: Retry) -> Result<Output, CommandError> {
@@ -145,7 +195,8 @@ impl Commands {
         // A later command of the session supersedes this one, whatever becomes of it.
         let returned = ReturnedSession { commands: self, session: Some(session) };
         let command = Command { session: Some(session), op: op.clone() };
-        let proposal = proposal(&command, command.encode(), account);
+        let sender = Sender { name: NODES, account };
+        let proposal = self.proposal(&command, command.encode(), sender, None);
         let output = self.output(&proposal, Retry::InSession(OWN_SESSION_TIME_MAX)).await?;
         if ends_session(&output) {
             returned.discard();
@@ -156,22 +207,13 @@ impl Commands {
 
     async fn open_session(&self) -> Result<SessionId, CommandError> {
         let command = Command::without_session(Op::OpenSession);
-        let proposal = proposal(&command, command.encode(), None);
-        let output = self.output(&proposal, Retry::Opening(OWN_SESSION_TIME_MAX)).await?;
+        let sender = Sender { name: NODES, account: None };
+        let output = self.open(&command, sender, Retry::Opening(OWN_SESSION_TIME_MAX)).await?;
         let Outcome::SessionOpened { session } = output.outcome else {
             return Err(CommandError::Unreadable(FormatError::Damaged));
         };
         Ok(session)
     }
-}
-
-/// With an account, the store applies the command if that still has the rights.
-fn proposal(command: &Command, encoded: Bytes, account: Option<&Account>) -> Proposal {
-    let space_use = command.space_use();
-    let Some(account) = account else { return Proposal { command: encoded, space_use } };
-    let op = Some(store::command::Op::Checked(encoded));
-    let command = store::Command { account: Some(account.clone()), op }.to_bytes();
-    Proposal { command, space_use }
 }
 
 fn decode(output: &Bytes) -> Result<Output, CommandError> {

@@ -14,11 +14,10 @@ use raft_server_protocol::settings::{Retention, SettingError, retention_change, 
 use raft_server_protocol::wire::{Refusal, RequestBody, ResponseBody};
 use raft_server_store::KvReader;
 use raft_server_store::access::{Access, Grants};
-use raft_server_store::etcd_types::store::Account;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::client::{ChargedResponse, Client, corrected};
-use super::commands::{CommandError, Commands};
+use super::commands::{CommandError, Commands, Sender};
 use super::config::ClientApiConfig;
 use super::disk_reads::DiskReads;
 use super::reads::PassedBarrier;
@@ -169,14 +168,15 @@ impl Service {
         }
         let (&Client { grants, budget, .. }, output_bytes_max) =
             (client, output_bytes_max(command, &self.limits));
+        let name = grants.certificate().unwrap_or_default();
         let candidate = Candidate::Native { grants, budget, command, output_bytes_max };
         let mut passed = match self.services.gate.pass_gate(candidate).await {
             Ok(passed) => passed,
-            Err(refused) => return (Box::pin(self.refuse(command, refused)).await, None),
+            Err(refused) => return (Box::pin(self.refuse(command, name, refused)).await, None),
         };
         let (grants, account) =
             passed.user.as_ref().map_or((grants, None), |(it, account)| (it, Some(account)));
-        let response = self.propose(command, encoded, account).await;
+        let response = self.propose(command, encoded, Sender { name, account }).await;
         if let ResponseBody::Output(output) = &response
             && let Err(denied) = grants.permit_output(output)
         {
@@ -185,13 +185,8 @@ impl Service {
         corrected(response, passed.room.take())
     }
 
-    async fn propose(
-        &self,
-        command: &Command,
-        encoded: Bytes,
-        account: Option<&Account>,
-    ) -> ResponseBody {
-        let proposed = self.commands.propose(command, encoded, account).await;
+    async fn propose(&self, command: &Command, encoded: Bytes, sender: Sender<'_>) -> ResponseBody {
+        let proposed = self.commands.propose(command, encoded, sender).await;
         proposed.map_or_else(|failure| self.without_output(failure), ResponseBody::Output)
     }
 
@@ -213,11 +208,13 @@ impl Service {
         self.admin.without_output(&error)
     }
 
-    /// The response to a command that has not passed the gate.
-    async fn refuse(&self, command: &Command, why: Refused) -> ResponseBody {
+    /// The response to a command that has not passed the gate. `name` is that of its sender.
+    async fn refuse(&self, command: &Command, name: &str, why: Refused) -> ResponseBody {
         ResponseBody::Refused(match why {
             Refused::Denied(denied) => return invalid(&denied),
-            Refused::TooMuchWork(refusal) => return self.refuse_for_cost(command, refusal).await,
+            Refused::TooMuchWork(refusal) => {
+                return self.refuse_for_cost(command, name, refusal).await;
+            }
             Refused::Alarm(alarm) => admission::refusal_for_alarm(alarm),
             Refused::NoTurn => admission::no_turn(),
             Refused::Behind(error) => self.admin.refusal_of_read(error),
@@ -225,7 +222,12 @@ impl Service {
         })
     }
 
-    async fn refuse_for_cost(&self, command: &Command, refusal: StoreRefusal) -> ResponseBody {
+    async fn refuse_for_cost(
+        &self,
+        command: &Command,
+        name: &str,
+        refusal: StoreRefusal,
+    ) -> ResponseBody {
         if self.node.leadership().role != RoleKind::Leader {
             // The state of this node may be an old one.
             let refusal = match self.admin.other_leader() {
@@ -244,7 +246,7 @@ impl Service {
         let op = Op::Compact(Revision(u64::MAX));
         let nothing = Command { session: Some(session), op };
         let encoded = nothing.encode();
-        let response = self.propose(&nothing, encoded, None).await;
+        let response = self.propose(&nothing, encoded, Sender { name, account: None }).await;
         if let ResponseBody::Output(Output {
             revision,
             outcome: Outcome::Refused(StoreRefusal::FutureRevision { .. }),

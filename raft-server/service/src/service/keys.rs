@@ -20,7 +20,7 @@ use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::{Error, check_key, check_put, check_range, check_txn};
-use raft_server_store::{CallError, CommandReads, KvReader, RangeRest, Work};
+use raft_server_store::{CallError, CommandReads, KvReader, RangeRest, Version6, Work};
 use tokio::time::{sleep, timeout};
 
 use super::auth::caller::{Authorized, Caller};
@@ -129,7 +129,8 @@ impl Keys {
         if !self.versions.all_support_version4() {
             return Ok(None);
         }
-        self.proposer.propose_in(session, passed.take_account(), op).await.map(Some)
+        let owner = Version6::owner_named(caller.grants().certificate().unwrap_or_default());
+        self.proposer.propose_in((session, owner), passed.take_account(), op).await.map(Some)
     }
 
     pub(crate) async fn delete_range(

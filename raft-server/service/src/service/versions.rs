@@ -4,6 +4,7 @@
 //! record, and asks.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,7 +13,7 @@ use raft_core::ports::NotSent;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
-use raft_server_store::{COMMAND_RULES, Version4, Version5};
+use raft_server_store::{COMMAND_RULES, Version4, Version5, Version6};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -29,6 +30,8 @@ pub(crate) struct Versions {
     peers: Arc<Peers>,
     /// The members that have confirmed that they support commands of version 4.
     with_version4: watch::Sender<Vec<NodeId>>,
+    /// Most commands ask for it. An agreement never falls.
+    has_version6: AtomicBool,
 }
 
 impl Versions {
@@ -37,6 +40,7 @@ impl Versions {
             replica: Arc::clone(replica),
             peers: Arc::clone(peers),
             with_version4: watch::Sender::default(),
+            has_version6: AtomicBool::new(false),
         }
     }
 
@@ -71,6 +75,16 @@ impl Versions {
     /// Whether the members have agreed on version 5. Nobody is asked: a cluster without the record may return to 0.1.2.
     pub(super) fn is_version5_agreed(&self) -> bool {
         self.is_agreed(Version5::VERSION)
+    }
+
+    /// Whether the members have agreed on version 6.
+    pub(super) fn is_version6_agreed(&self) -> bool {
+        if self.has_version6.load(Ordering::Relaxed) {
+            return true;
+        }
+        let is_agreed = self.is_agreed(Version6::VERSION);
+        self.has_version6.fetch_or(is_agreed, Ordering::Relaxed);
+        is_agreed
     }
 
     /// Lets the store keep large values apart once no member can return to a release that would not open it.

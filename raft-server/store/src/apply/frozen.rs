@@ -9,6 +9,7 @@ use raft_core::{LogId, LogIndex, Prng, Term};
 use raft_server_protocol::commands as native;
 use raft_server_protocol::commands::{Expected, KeyRange, Projection, Relation, Revision, Rules};
 
+use super::context::Context;
 use crate::etcd_types::etcd::compare::Operand;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::store::command::Op;
@@ -45,7 +46,8 @@ fn checksum(seed: u64) -> u32 {
             if op.reads_the_past() {
                 store.write_for_reads().unwrap();
             }
-            let outcome = super::native::apply(store, LogIndex(index), &op, &SMALL[0]).unwrap();
+            let outcome =
+                super::native::apply(store, id(index), &op, Context::of(&SMALL[0])).unwrap();
             native::Output { revision: store.state.revision, outcome }.encode()
         } else {
             let command = store::Command { account: None, op: Some(draws.etcd_op()) };

@@ -2,12 +2,13 @@
 
 use std::cmp::Ordering;
 
-use raft_core::LogIndex;
+use raft_core::LogId;
 use raft_server_protocol::commands::{
     Compare, DeleteRange, Deleted, Expected, KeyRange, KeyValue, Op, Outcome, Put, Relation,
-    Revision, Rules, Txn, TxnOp, TxnOpResult, TxnResult,
+    Revision, Txn, TxnOp, TxnOpResult, TxnResult,
 };
 
+use super::context::Context;
 use super::executor::{Condition, Executor, Operand, Returns};
 use super::store::Store;
 use crate::error::{OperationError, ReadError};
@@ -26,14 +27,15 @@ pub(crate) fn admit(store: &Store, op: &Op) -> Result<(), Error> {
     Err(Error::following())
 }
 
-/// Applies an operation by the rules of its command, which is at log index `index`. On an error
+/// Applies an operation by the rules of its command, which is the entry `id`. On an error
 /// nothing has changed.
 pub(crate) fn apply(
     store: &mut Store,
-    index: LogIndex,
+    id: LogId,
     op: &Op,
-    rules: &'static Rules,
+    context: Context,
 ) -> Result<Outcome, ReadError> {
+    let rules = context.rules;
     let applied = Executor::run(store, rules, |executor| match op {
         Op::Put(request) => put(executor, request).map(|prev_kv| Outcome::Put { prev_kv }),
         Op::DeleteRange(request) => delete(executor, request).map(Outcome::DeleteRange),
@@ -42,7 +44,7 @@ pub(crate) fn apply(
             Ok(executor.store.compact(*revision).map(|()| Outcome::Compact)?)
         }
         Op::OpenSession => {
-            Ok(Outcome::SessionOpened { session: executor.store.open_session(index, rules) })
+            Ok(Outcome::SessionOpened { session: executor.store.open_session(id, context) })
         }
         Op::ChangeSessionLimits(changes) => {
             Ok(Outcome::SessionLimits(executor.store.change_session_limits(changes, rules)))

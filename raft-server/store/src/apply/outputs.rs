@@ -4,6 +4,7 @@ use bytes::Bytes;
 use raft_core::LogId;
 use raft_server_protocol::commands::{Command, Outcome, Output, Rules, SessionSerial};
 
+use super::context::Context;
 use super::native;
 use super::session::Lookup;
 use super::store::Store;
@@ -15,7 +16,7 @@ impl Store {
     /// Applies a command of the native protocol, unless its session has.
     pub(crate) fn apply_command(
         &mut self,
-        rules: &'static Rules,
+        context: Context,
         id: LogId,
         command: &Command,
         permitted: Result<(), Error>,
@@ -23,18 +24,18 @@ impl Store {
         if command.op.reads_the_past() {
             self.write_for_reads()?;
         }
-        if let Some(output) = self.output_in_session(rules, id, command.session)? {
+        if let Some(output) = self.output_in_session(context, id, command.session)? {
             return Ok(output);
         }
         // After the session: a retry of a command that was applied gets its output.
         if let Err(denied) = permitted.and_then(|()| native::admit(self, &command.op)) {
             return Ok(self.etcd_output(Some(output::Outcome::Failure(denied.into()))));
         }
-        let outcome = native::apply(self, id.index, &command.op, rules)?;
-        let output = self.output(outcome, rules);
+        let outcome = native::apply(self, id, &command.op, context)?;
+        let output = self.output(outcome, context.rules);
         if let Some(session) = command.session {
             let revision = self.state.revision;
-            self.sessions.keep_output(session, id.index, &output, revision, rules);
+            self.sessions.keep_output(session, id.index, &output, revision, context);
         }
         Ok(output)
     }
@@ -42,13 +43,13 @@ impl Store {
     /// The output of a command that its session has applied before, or refuses.
     pub(crate) fn output_in_session(
         &mut self,
-        rules: &Rules,
+        Context { rules, owner, .. }: Context,
         id: LogId,
         session: Option<SessionSerial>,
     ) -> Result<Option<Bytes>, ReadError> {
         self.expire_sessions(id.index);
         let Some(session) = session else { return Ok(None) };
-        Ok(match self.sessions.look_up(&self.database, session)? {
+        Ok(match self.sessions.look_up(&self.database, session, owner)? {
             Lookup::New => None,
             Lookup::Applied(output) => Some(output),
             Lookup::Refused(refusal) => Some(self.output(Outcome::Refused(refusal), rules)),

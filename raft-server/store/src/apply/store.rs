@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::LogIndex;
+use raft_core::{LogId, LogIndex};
 use raft_server_protocol::commands::{
     Revision, Rules, SessionId, SessionLimitChange, SessionLimits, StoreRefusal,
 };
 use rocksdb::WriteBatch;
 
 use super::changes;
+use super::context::Context;
 use super::session::Sessions;
 use crate::error::ReadError;
 use crate::etcd_types::store::change::Kind;
@@ -110,11 +111,11 @@ impl Store {
         (self.state.revision, self.state.compact_revision) = (skipped, skipped);
     }
 
-    /// Opens a session for the command at log index `at`.
-    pub(crate) fn open_session(&mut self, at: LogIndex, rules: &Rules) -> SessionId {
-        self.sessions.open(at, self.state.revision, rules);
-        self.sessions.evict_beyond(self.state.session_limits.sessions_max(rules));
-        SessionId(at.get())
+    /// Opens a session for the command at an entry.
+    pub(crate) fn open_session(&mut self, at: LogId, context: Context) -> SessionId {
+        let session = self.sessions.open(at, self.state.revision, context);
+        self.sessions.evict_beyond(self.state.session_limits.sessions_max(context.rules));
+        session
     }
 
     /// Evicts the sessions that have expired at log index `at`, before the command there is applied.

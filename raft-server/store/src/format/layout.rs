@@ -8,7 +8,7 @@
 //! | `default` | `sessions` | the applied index up to which the next records are complete: one number |
 //! | `default` | `session:`, then a session id | serial, index of its last command: two numbers |
 //! | `versions` | user key, at a revision | create revision, mod revision, version: three numbers; if the highest bit of the version is set, a lease; then the value |
-//! | `sessions` | session id | serial, index of its last command: two numbers; then the encoded output |
+//! | `sessions` | session id | serial, index of its last command: two numbers; if it has an owner, the byte 6 and a number; then the encoded output |
 //!
 //! Numbers are eight bytes, big-endian. An upgraded store has [further records](super::record_keys). If a value is
 //! [kept apart](super::value), its version has the lease 0, and then three numbers: its real lease or 0, the number of
@@ -44,6 +44,8 @@ const NUMBER_BYTES: usize = 8;
 const HEAD_BYTES: usize = 3 * NUMBER_BYTES;
 /// The bit of the number of a version which states that a lease follows.
 const HAS_LEASE: u64 = 1 << 63;
+/// Precedes the owner of a session. An output begins with its version, which is never this one.
+const HAS_OWNER: u8 = 6;
 /// The timestamp that every version is at or before.
 pub(crate) const NEWEST: [u8; NUMBER_BYTES] = [0xff; NUMBER_BYTES];
 
@@ -235,26 +237,39 @@ pub(crate) struct SessionRecord<'a> {
     pub(crate) serial: u64,
     /// The log index of that command: the sessions with the lowest are evicted first.
     pub(crate) used_at: LogIndex,
+    /// The owner that this command has named.
+    pub(crate) owner: Option<u64>,
     /// The encoded output of that command.
     pub(crate) output: &'a [u8],
 }
 
 impl<'a> SessionRecord<'a> {
-    /// The length of a record without an output.
+    /// The length of a record without an owner and an output.
     pub(crate) const HEAD_BYTES: usize = 2 * NUMBER_BYTES;
 
     /// Appends the record.
     pub(crate) fn encode(&self, record: &mut Vec<u8>) {
         record.extend_from_slice(&self.serial.to_be_bytes());
         record.extend_from_slice(&self.used_at.get().to_be_bytes());
+        if let Some(owner) = self.owner {
+            record.push(HAS_OWNER);
+            record.extend_from_slice(&owner.to_be_bytes());
+        }
         record.extend_from_slice(self.output);
     }
 
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
         let damaged = DamagedRecord { family: SESSIONS, bytes: bytes.len() };
         let (serial, rest) = number(bytes).ok_or(damaged)?;
-        let (used_at, output) = number(rest).ok_or(damaged)?;
-        Ok(Self { serial, used_at: LogIndex(used_at), output })
+        let (used_at, rest) = number(rest).ok_or(damaged)?;
+        let (owner, output) = match rest {
+            [HAS_OWNER, rest @ ..] => {
+                let (owner, output) = number(rest).ok_or(damaged)?;
+                (Some(owner), output)
+            }
+            output => (None, output),
+        };
+        Ok(Self { serial, used_at: LogIndex(used_at), owner, output })
     }
 }
 

@@ -8,3 +8,4 @@ pub(crate) mod total;
 pub(crate) mod value;
 pub(crate) mod version4;
 pub(crate) mod version5;
+pub(crate) mod version6;

@@ -17,6 +17,7 @@ use raft_server_protocol::commands::{
 };
 
 use crate::access::Grants;
+use crate::apply::context::Context;
 use crate::apply::etcd;
 use crate::apply::store::Store;
 use crate::error::{CallError, OpenError, ReadError};
@@ -28,6 +29,7 @@ use crate::format::layout::State;
 use crate::format::value::APART_BYTES_MIN;
 use crate::format::version4::Version4;
 use crate::format::version5::Version5;
+use crate::format::version6::Version6;
 use crate::maintenance::counter::CHANGES_PER_TALLY;
 use crate::maintenance::digests::Digests;
 use crate::maintenance::threads::Maintenance;
@@ -156,12 +158,26 @@ impl KvStateMachine {
         &mut self.store
     }
 
-    fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
+    fn apply_entry(&mut self, id: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
+        let context = Context::of(&Rules::V2);
+        let Some(Version6 { command, owner, history }) = Version6::from_bytes(entry) else {
+            return self.apply_bytes(id, entry, context);
+        };
+        self.apply_bytes(id, &command, Context { owner, history, ..context })
+    }
+
+    /// The command names its rules, which replace those of the context.
+    fn apply_bytes(
+        &mut self,
+        id: LogId,
+        bytes: &Bytes,
+        context: Context,
+    ) -> Result<Bytes, ApplyError> {
         if bytes.first() == Some(&etcd_types::VERSION) {
-            return self.apply_etcd(id, bytes, &Rules::V3).map_err(ApplyError::Storage);
+            return Ok(self.apply_etcd(id, bytes, context.with_rules(&Rules::V3))?);
         }
         if let Some(Version5(command)) = Version5::decode(bytes) {
-            return self.apply_etcd(id, &command, &Rules::V5).map_err(ApplyError::Storage);
+            return Ok(self.apply_etcd(id, &command, context.with_rules(&Rules::V5))?);
         }
         match Version4::decode(bytes) {
             Some(Version4::Skip(revisions)) => {
@@ -172,7 +188,7 @@ impl KvStateMachine {
                 return self.apply_following(id, command).map_err(ApplyError::Storage);
             }
             Some(Version4::InSession(session, command)) => {
-                return self.apply_in_session(id, session, &command).map_err(ApplyError::Storage);
+                return Ok(self.apply_in_session(id, session, &command, context)?);
             }
             Some(Version4::Retain(retention)) => {
                 self.upgrade().map_err(ApplyError::Storage)?;
@@ -186,7 +202,7 @@ impl KvStateMachine {
             // Nodes of another release can apply this command. If this node skipped it, its state
             // would differ from theirs.
             Err(FormatError::Version { found, .. }) => {
-                let error = FormatError::Version { found, supported: Version5::VERSION };
+                let error = FormatError::Version { found, supported: Version6::VERSION };
                 return Err(ApplyError::Unsupported { reason: error.to_string() });
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
@@ -203,7 +219,7 @@ impl KvStateMachine {
         let is_denied = !is_harmless && self.store.database.tables().users.is_enabled;
         let permitted = if is_denied { Err(Error::USER_EMPTY) } else { Ok(()) };
         self.store
-            .apply_command(rules, id, &command, permitted)
+            .apply_command(context.with_rules(rules), id, &command, permitted)
             .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
     }
 
@@ -231,7 +247,7 @@ impl KvStateMachine {
         &mut self,
         id: LogId,
         bytes: &Bytes,
-        rules: &'static Rules,
+        context: Context,
     ) -> Result<Bytes, StorageFailure> {
         self.upgrade()?;
         // The switch takes several syncs, which would otherwise delay a write at an arbitrary time.
@@ -244,9 +260,10 @@ impl KvStateMachine {
             let rights = self.store.database.tables().users.rights(command.account.as_ref());
             let permitted =
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
-            self.store.apply_command(rules, id, &checked, permitted)
+            self.store.apply_command(context.with_rules(rules), id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command, rules).map(|it| self.store.etcd_output(it))
+            etcd::apply(&mut self.store, id, command, context.rules)
+                .map(|it| self.store.etcd_output(it))
         };
         if requests_digest && output.is_ok() {
             self.digests.begin(&self.store.database, id.index);
@@ -268,15 +285,17 @@ impl KvStateMachine {
         id: LogId,
         session: SessionSerial,
         command: &Bytes,
+        context: Context,
     ) -> Result<Bytes, StorageFailure> {
-        let known = self.store.output_in_session(&Rules::V2, id, Some(session));
+        let context = context.with_rules(&Rules::V2);
+        let known = self.store.output_in_session(context, id, Some(session));
         if let Some(output) = known.map_err(|error| self.record_failure(&error))? {
             return Ok(output);
         }
         // A failure is kept too: an earlier attempt that is later in the log must have no effect.
-        let output = self.apply_etcd(id, command, &Rules::V3)?;
+        let output = self.apply_etcd(id, command, context.with_rules(&Rules::V3))?;
         let revision = self.store.state.revision;
-        self.store.sessions.keep_output(session, id.index, &output, revision, &Rules::V2);
+        self.store.sessions.keep_output(session, id.index, &output, revision, context);
         Ok(output)
     }
 
@@ -360,7 +379,7 @@ impl StateMachine for KvStateMachine {
         if command.len() >= APART_BYTES_MIN {
             self.keep_values_apart()?;
         }
-        let output = self.apply_bytes(id, command)?;
+        let output = self.apply_entry(id, command)?;
         self.store.state.applied = id;
         Ok(output)
     }
@@ -493,7 +512,8 @@ mod tests {
             let put = Op::Put(Put { key: "a".into(), value, prev_kv: true });
             let command = Command { session, op: if rng.bool() { Op::OpenSession } else { put } };
             let id = LogId::new(Term(1), LogIndex(index));
-            let output = machine.store.apply_command(&OTHER, id, &command, Ok(())).unwrap();
+            let output =
+                machine.store.apply_command(Context::of(&OTHER), id, &command, Ok(())).unwrap();
             assert_eq!(output[0], OTHER.version, "seed {seed}, command {index} of {session:?}");
         }
     }

@@ -58,7 +58,7 @@ pub(crate) fn samples() -> Vec<Vec<u8>> {
         Writer::record(&version_key::encode(b"key", modified), &record, &mut versions);
     }
     let (mut sessions, mut record) = (Vec::new(), Vec::new());
-    SessionRecord { serial: 3, used_at: LogIndex(8), output: b"" }.encode(&mut record);
+    SessionRecord { serial: 3, used_at: LogIndex(8), owner: None, output: b"" }.encode(&mut record);
     Writer::record(&session_key(4), &record, &mut sessions);
 
     let (mut empty, mut writer) = (Vec::new(), Writer::default());

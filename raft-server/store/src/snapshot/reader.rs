@@ -218,7 +218,7 @@ mod tests {
         writer.header(&header, &mut bytes);
         for session in sessions {
             let (mut records, mut record) = (Vec::new(), Vec::new());
-            SessionRecord { serial: 1, used_at: raft_core::LogIndex(1), output: b"" }
+            SessionRecord { serial: 1, used_at: raft_core::LogIndex(1), owner: None, output: b"" }
                 .encode(&mut record);
             Writer::record(&session_key(session), &record, &mut records).unwrap();
             writer.frame(kind_of(Section::Sessions), &records, &mut bytes);

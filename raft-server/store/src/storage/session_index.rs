@@ -47,7 +47,7 @@ pub(crate) fn read(database: &Database, visit: &mut Visit<'_>) -> Result<(), Rea
     records.seek(from);
     while let Some((key, record)) = records.item() {
         let session = layout::decode_indexed_session_key(key)?;
-        let SessionRecord { serial, used_at, output: _ } = SessionRecord::decode(record)?;
+        let SessionRecord { serial, used_at, .. } = SessionRecord::decode(record)?;
         visit(session, serial, used_at);
         records.next();
     }
@@ -108,7 +108,8 @@ mod tests {
     /// What release 0.1.0 writes for a command of a session.
     fn earlier_batch(database: &Database, session: u64, serial: u64, at: u64) -> WriteBatch {
         let (mut batch, mut record) = (WriteBatch::default(), Vec::new());
-        SessionRecord { serial, used_at: LogIndex(at), output: b"output" }.encode(&mut record);
+        SessionRecord { serial, used_at: LogIndex(at), owner: None, output: b"output" }
+            .encode(&mut record);
         batch.put_cf(&database.family(Family::Sessions), layout::session_key(session), &record);
         batch.put(STATE_KEY, state(at).encode());
         batch

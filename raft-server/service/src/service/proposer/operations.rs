@@ -6,7 +6,7 @@ use raft_server_protocol::space::SpaceUse;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Account, Command, Output};
 use raft_server_store::etcd_types::{Code, Error, REQUEST_BYTES_MAX};
-use raft_server_store::{Version4, Version5};
+use raft_server_store::{Version4, Version5, Version6};
 
 use super::{Proposal, Proposer, Retry};
 
@@ -25,18 +25,31 @@ impl Proposer {
     /// Applies an operation unless its session has. Returns the output of [`Version4::InSession`].
     pub(crate) async fn propose_in(
         &self,
-        session: SessionSerial,
+        (session, owner): (SessionSerial, u64),
         account: Option<Account>,
         op: Op,
     ) -> Result<Bytes, Error> {
         let mut proposal = self.proposal(account, op)?;
-        proposal.command = Version4::InSession(session, proposal.command).encode();
+        let command = Version4::InSession(session, proposal.command).encode();
+        proposal.command = self.entry(Version6 { command, owner: Some(owner), history: None });
         Ok(self.propose_with(&proposal, Retry::WhileRefused).await?.output)
+    }
+
+    /// The entry for a wrapped command. Until the members have agreed on version 6, that is the command alone.
+    pub(crate) fn entry(&self, wrapped: Version6) -> Bytes {
+        if self.versions.is_version6_agreed() { wrapped.to_bytes() } else { wrapped.command }
+    }
+
+    /// The history on which the id of a new session depends, by what this node knows to be committed.
+    pub(crate) fn history_of_sessions(&self) -> Option<u64> {
+        let id = self.versions.is_version6_agreed().then(|| self.node.history_now().id)?;
+        id.map(|id| id.0)
     }
 
     /// Proposes the command of a follower, if the disk has space for it.
     pub(crate) async fn propose_as_leader(&self, command: Bytes) -> Result<Bytes, Error> {
-        let inner = Version5::decode(&command).map_or_else(|| command.clone(), |it| it.0);
+        let inner = Version6::unwrapped(&command);
+        let inner = Version5::decode(&inner).map_or(inner, |it| it.0);
         let op = Command::from_bytes(&inner).and_then(|command| command.op);
         let space_use = op.map_or(SpaceUse::Writes, |op| op.space_use());
         if !self.replica.leads() {

@@ -1,0 +1,24 @@
+//! What a command is applied with, beside its operation and the replicated state.
+
+use raft_server_protocol::commands::Rules;
+
+/// The rules of a command, and what an entry of [version 6](crate::Version6) adds to them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context {
+    pub(crate) rules: &'static Rules,
+    /// Who opens or uses a session.
+    pub(crate) owner: Option<u64>,
+    /// The history on which the id of a new session depends.
+    pub(crate) history: Option<u64>,
+}
+
+impl Context {
+    /// For a command that nothing wraps.
+    pub(crate) const fn of(rules: &'static Rules) -> Self {
+        Self { rules, owner: None, history: None }
+    }
+
+    pub(crate) const fn with_rules(self, rules: &'static Rules) -> Self {
+        Self { rules, ..self }
+    }
+}
