@@ -168,7 +168,7 @@ def save(trial, address, file):
 
 def replace_store(trial, store, file):
     """Starts the nodes with new data directories from a file. Returns a client of each."""
-    store.import_file(file)
+    store.import_file(file, "--bump-revision", "0")
     return [trial.until("a login", 30, Client(store.addresses[node]).log_in) for node in store.NODES]
 
 

@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::follow::{self, SidesArgs, Task};
 use crate::output::{Format, print_json, print_text};
+use crate::snapshot::floor_notice;
 
 /// How a cluster is made.
 const HELP: &str = "\
@@ -45,9 +46,10 @@ pub(crate) struct ImportArgs {
     /// With --finish: stop all writes at the source, by raising its alarm CORRUPT
     #[arg(long, conflicts_with_all = ["follow", "compare"])]
     fence: bool,
-    /// Revisions to skip, the same number for each member: use 1000000000 if etcd was written to after the snapshot.
-    /// Unless it is 0, earlier revisions count as compacted
-    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "task")]
+    /// Skip at least so many revisions, the same number for each member. The first leader then skips to a floor from
+    /// the clock, so that no revision is used twice, and earlier ones count as compacted. 0 keeps the revisions, as
+    /// --follow does
+    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "task")]
     bump_revision: u64,
     #[command(flatten)]
     term_floor: TermFloorArgs,
@@ -78,10 +80,10 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
         ));
     }
     let (config, _) = args.config.load(ProgramKind::KeyValue)?;
-    let summary =
-        server::import(&config, file, args.bump_revision, args.term_floor.chosen(), args.follow)?;
-    let revision = summary.revision.get().saturating_add(args.bump_revision);
-    let compacted = if args.bump_revision == 0 { summary.compact_revision.get() } else { revision };
+    let skipped = if args.follow { 0 } else { args.bump_revision };
+    let summary = server::import(&config, file, skipped, args.term_floor.chosen(), args.follow)?;
+    let revision = summary.revision.get().saturating_add(skipped);
+    let compacted = if skipped == 0 { summary.compact_revision.get() } else { revision };
     if args.output == Format::Json {
         return print_json(&json!({
             "data_dir": config.data_dir.display().to_string(),
@@ -106,7 +108,7 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
         if args.follow {
             ", and run `raft-server import --follow --from URLS --to URLS`"
         } else {
-            ""
+            floor_notice(skipped)
         }
     ))
 }

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use raft_server_daemon::config::{Config, MemoryBudget};
 use raft_server_daemon::server::{KvStorage, check_etcd_certificate, check_etcd_files};
 use raft_server_daemon::{Environment, Failure};
-use raft_server_operations::server::{Running, Surroundings};
+use raft_server_operations::server::{Running, Storage, Surroundings};
 use raft_server_program::output::Format;
 use raft_server_program::snapshot::RestoreArgs;
 use raft_server_program::verbs::OpenEtcd;
-use raft_server_program::{CheckFiles, Product};
-use raft_server_store::Version4;
+use raft_server_program::{CheckFiles, Product, Skip, SkipCommand};
+use raft_server_store::{COMMAND_RULES, RevisionFloor, Version4, Version6};
 
 use crate::{snapshot, verbs};
 
@@ -22,7 +22,7 @@ impl Product for KeyValueServer {
     const ETCD: OpenEtcd = Some(verbs::open_etcd);
     const CHECK_ETCD_FILES: CheckFiles = check_etcd_files;
     const CHECK_ETCD_CERTIFICATE: CheckFiles = check_etcd_certificate;
-    const SKIP: Option<fn(u64) -> Bytes> = Some(|revisions| Version4::Skip(revisions).encode());
+    const SKIP: Option<SkipCommand> = Some(skip_command);
 
     fn storage(&self) -> &KvStorage {
         &KvStorage(MemoryBudget::FULL)
@@ -48,4 +48,16 @@ impl Product for KeyValueServer {
     fn restore_backup(&self, args: RestoreArgs) -> Result<(), Failure> {
         snapshot::restore(args)
     }
+}
+
+/// Before the agreement a survivor may run release 0.1.4, which skips only a distance. The entries that the store has not
+/// applied add to that distance.
+fn skip_command(skip: &Skip<'_>) -> Result<Bytes, Failure> {
+    let floor = RevisionFloor { revision: skip.floor, skipped_min: skip.revisions_min };
+    let agreed = skip.log.agreement(COMMAND_RULES);
+    if agreed.is_some_and(|it| it.version >= Version6::VERSION.into()) {
+        return Ok(Version6 { floor: Some(floor), ..Version6::default() }.to_bytes());
+    }
+    let store = KvStorage(MemoryBudget::FULL).open(skip.data_dir, skip.identity)?;
+    Ok(Version4::Skip(floor.skipped_after(store.reader().revision())).encode())
 }

@@ -117,9 +117,15 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
     }
     print_text(&format!(
         "{} holds the state after entry {} with {} keys, at revision {revision}; restore the other members from \
-         the same file, then start all of them",
+         the same file, then start all of them{}",
         config.data_dir.display(),
         summary.applied,
-        summary.keys
+        summary.keys,
+        floor_notice(args.bump_revision)
     ))
+}
+
+/// Ends the report of a restore or an import.
+pub(crate) const fn floor_notice(skipped_revisions: u64) -> &'static str {
+    if skipped_revisions == 0 { "" } else { ". Their first leader skips to a higher revision" }
 }

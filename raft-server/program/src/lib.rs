@@ -36,6 +36,6 @@ pub mod verbs;
 pub use client_file::ClientFileError;
 pub use host_operations::HostOperations;
 pub use operation::{Invocation, Operation, main};
-pub use product::{CheckFiles, Product};
+pub use product::{CheckFiles, Product, Skip, SkipCommand};
 pub use sourced::Sourced;
 pub use typed::{Operations, run, with_operations};

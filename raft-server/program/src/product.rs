@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use raft_core::Identity;
+use raft_server_node::recovery::StoppedLog;
 use raft_server_operations::config::Config;
 use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::{Running, Storage, Surroundings};
@@ -13,6 +15,25 @@ use crate::verbs::OpenEtcd;
 
 /// Checks further files that a configuration names, and returns warnings.
 pub type CheckFiles = fn(&Config) -> Result<Vec<String>, Failure>;
+
+/// Makes the first command of a recovered cluster.
+pub type SkipCommand = fn(&Skip<'_>) -> Result<Bytes, Failure>;
+
+/// How far a recovery skips revisions, and the stopped full member at which it runs.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Skip<'a> {
+    /// Its data directory.
+    pub data_dir: &'a Path,
+    /// The identity of its stores.
+    pub identity: Identity,
+    /// Its log.
+    pub log: &'a StoppedLog,
+    /// The recovered cluster begins above this revision.
+    pub floor: u64,
+    /// So many revisions are skipped at least.
+    pub revisions_min: u64,
+}
 
 /// A [`Service`](raft_server_operations::Service), or the key-value server.
 pub trait Product {
@@ -25,7 +46,7 @@ pub trait Product {
     /// Checks only their certificate.
     const CHECK_ETCD_CERTIFICATE: CheckFiles = |_| Ok(Vec::new());
     /// The command with which a recovered cluster skips revisions, if it has revisions.
-    const SKIP: Option<fn(u64) -> Bytes> = None;
+    const SKIP: Option<SkipCommand> = None;
 
     /// Its storage.
     fn storage(&self) -> &Self::Storage;

@@ -46,9 +46,9 @@ pub struct RestoreArgs {
     /// Give the new cluster the id of the saved one, whose nodes are all gone for good
     #[arg(long)]
     same_cluster_id: bool,
-    /// Revisions to skip, the same number for each member. Clients may remember revisions that were written after
-    /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, hide = crate::help::is_service())]
+    /// Skip at least so many revisions, the same number for each member. The first leader then skips to a floor from
+    /// the clock, so that no revision is used twice, and earlier ones count as compacted. 0 keeps the revisions
+    #[arg(long, value_name = "N", default_value_t = 1, hide = crate::help::is_service())]
     pub bump_revision: u64,
     /// The term floor of the new cluster.
     #[command(flatten)]

@@ -7,8 +7,8 @@ use raft_server_node::recovery::TERM_FLOOR_MAX;
 /// The flag `--term-floor`.
 #[derive(Args, Debug)]
 pub struct TermFloorArgs {
-    /// Make all terms higher than this one, for each member. They are also higher than the microseconds since 2025,
-    /// so it is needed only if terms are fencing tokens and a clock is or was wrong
+    /// Make all terms and fencing tokens higher than this number, for each member. They are also higher than the
+    /// microseconds since 2025, so it is needed only if a clock is or was wrong
     #[arg(long, value_name = "TERM", value_parser = value_parser!(u64).range(..=TERM_FLOOR_MAX.get()))]
     term_floor: Option<u64>,
 }

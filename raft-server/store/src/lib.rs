@@ -68,6 +68,7 @@ mod tables;
 mod test_store;
 
 pub use error::{CallError, OpenError, ReadError};
+pub use format::floor::RevisionFloor;
 pub use format::version4::{COMMAND_RULES, Version4};
 pub use format::version5::Version5;
 pub use format::version6::Version6;

@@ -452,9 +452,16 @@ fn imported_state_skips_revisions() {
     let (at, captured) = (last(&source), capture(&mut source));
     let saved = source.run(put("a", "1")).revision.get() - 1;
     let mut store = Store::new();
-    let too_many = store.machine().import_skipping(at, &mut captured.clone(), u64::MAX);
-    assert!(too_many.unwrap_err().reason.contains("skip fewer"));
+    for too_many in [u64::MAX, 1 << 52] {
+        let refused = store.machine().import_skipping(at, &mut captured.clone(), too_many);
+        assert!(refused.unwrap_err().reason.contains("skip fewer"));
+    }
+    store.machine().import(at, &mut captured.clone()).unwrap();
+    assert!(!store.machine().reader().awaits_floor());
     store.machine().import_skipping(at, &mut captured.clone(), 1_000).unwrap();
+    store.close();
+    store.open();
+    assert!(store.machine().reader().awaits_floor());
     let id = LogId::new(at.term, at.index.next());
     store.machine().apply(id, &Command::without_session(put("a", "2")).encode()).unwrap();
     store.machine().flush(id).unwrap();

@@ -24,8 +24,10 @@ pub(super) fn save(nodes: &Nodes, token: &str) -> Vec<u8> {
     file
 }
 
+/// Keeps the revisions.
 fn import(nodes: &Nodes, file: &Path) -> Finished {
-    finish(&mut nodes.cluster.command_on(1, &["import", file.to_str().unwrap()]))
+    let arguments = ["import", file.to_str().unwrap(), "--bump-revision=0"];
+    finish(&mut nodes.cluster.command_on(1, &arguments))
 }
 
 #[test]

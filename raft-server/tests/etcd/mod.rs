@@ -10,6 +10,7 @@ mod corruption;
 mod directories;
 mod etcd_files;
 pub(crate) mod flags;
+mod floors;
 mod following;
 mod forced;
 mod grpc;

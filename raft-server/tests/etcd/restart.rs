@@ -6,6 +6,7 @@ use raft_server::kv::state_machine::{KeyRange, Revision, StoreRefusal};
 use serde_json::{Value, json};
 
 use super::auth::enable;
+use super::floors::clock;
 use super::nodes::{Nodes, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::until_contains;
@@ -69,6 +70,7 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     let put = json!({ "key": bytes("a") });
     let lost = (0..3).map(|_| revision(&nodes.ok(other, "kv/put", &put))).max().unwrap();
     nodes.cluster.ids().filter(|it| *it != survivor).for_each(|node| nodes.cluster.kill(node));
+    let before = clock();
     for _ in 0..2 {
         let recovered = nodes.cluster.recover(survivor, &["--apply"]);
         recovered.expect(0, &["revisions are skipped", "applied."]);
@@ -78,7 +80,7 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     nodes.start(survivor);
     nodes.cluster.call(async |client| {
         let written = client.put(put_of("a", "new")).await.unwrap().revision.get();
-        assert!((1_000_000_000..1_000_000_010).contains(&written), "{written}: skipped once");
+        assert!((before..clock()).contains(&written), "{written}: skipped once");
         let from = Some(Revision(lost + 1));
         let mut watch = client
             .watch(WatchRequest { from, ..WatchRequest::new(KeyRange::all()) })

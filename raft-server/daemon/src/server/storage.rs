@@ -76,7 +76,8 @@ impl Storage for KvStorage {
 
 /// Creates the content of the data directory that the configuration names, which may be the root of a mounted
 /// volume. No node can start there before it is complete. The revisions of the new cluster begin after
-/// `skipped_revisions` further ones, and its terms above a floor. Returns what the snapshot contains.
+/// `skipped_revisions` further ones and, unless that is 0, above a floor, as its terms do.
+/// Returns what the snapshot contains.
 ///
 /// # Errors
 /// When the data directory holds a node, the snapshot is damaged, or the disk fails.

@@ -15,6 +15,7 @@ use super::report::TERMS_SKIPPED;
 use super::report::{PendingRecovery, Report};
 use super::tail::LogTail;
 use crate::history::{HistoryId, Origin, Retirement};
+use crate::history::record::Agreement;
 use crate::witness::MARKER;
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
@@ -82,6 +83,12 @@ impl StoppedLog {
     pub fn membership(&self) -> Membership {
         let last = self.recovered.memberships.last();
         last.map(|(_, membership)| membership.clone()).unwrap_or_default()
+    }
+
+    /// The agreement of this name in the membership in force. It holds in a cluster that is recovered from this log.
+    #[must_use]
+    pub fn agreement(&self, name: &str) -> Option<Agreement> {
+        Agreement::all_in(&self.membership().record()?).remove(name)
     }
 
     /// Whether an earlier attempt had a first command, which stays in the log. `None` unless one has appended to it.

@@ -1,7 +1,8 @@
 //! The arguments, and the order of the steps.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use clap::Args;
 use raft_core::{NodeId, Term};
 use raft_server_node::recovery::{Force, RecoveryRequest};
@@ -19,7 +20,7 @@ use super::{report, text};
 use crate::data_dir_args::DataDirArgs;
 use crate::output;
 use crate::output::Format;
-use crate::product::Product;
+use crate::product::{Product, Skip};
 use crate::term_floor_args::TermFloorArgs;
 
 /// The data directory, the reports of other nodes, and what to do.
@@ -41,8 +42,9 @@ pub(crate) struct RecoverArgs {
     /// Recover although a majority has its data, or another node has a more up-to-date log
     #[arg(long)]
     force: bool,
-    /// Revisions to skip: clients may have seen some that only the lost members had
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, hide = crate::help::is_service())]
+    /// Skip at least so many revisions, and to the term floor: clients may have seen some that only the lost members had.
+    /// 0 keeps the revisions
+    #[arg(long, value_name = "N", default_value_t = 1, hide = crate::help::is_service())]
     bump_revision: u64,
     #[command(flatten)]
     term_floor: TermFloorArgs,
@@ -65,14 +67,14 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
     }
     let members = members(args, &inspected)?;
     let last_term = Term(inspected.log.report().last_term);
+    let term_floor = term_floor(last_term, args.term_floor.chosen());
+    let floor = (args.bump_revision > 0).then_some(term_floor.get());
     let request = RecoveryRequest {
         survivors: first_membership(&members).nodes,
         others,
         force: if args.force { Force::Yes } else { Force::No },
-        first_command: P::SKIP
-            .filter(|_| args.bump_revision > 0)
-            .map(|skip| skip(args.bump_revision)),
-        term_floor: term_floor(last_term, args.term_floor.chosen()),
+        first_command: skip_command::<P>(args, &inspected, &data_dir.path, floor)?,
+        term_floor,
     };
     let plan = inspected.log.plan(&request);
     let mut unseen = plan.iter().flat_map(|it| &it.not_inspected);
@@ -81,8 +83,7 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
     }
     let objection = plan.as_ref().err().map(text::objection);
     if args.output != Format::Json {
-        let inspection =
-            text::inspection(inspected.log.report(), plan.as_ref(), args.bump_revision, args.apply);
+        let inspection = text::inspection(inspected.log.report(), plan.as_ref(), floor, args.apply);
         output::print_text(&format!("{data_dir}\n{inspection}"))?;
     }
     let applied = args.apply && plan.is_ok();
@@ -96,6 +97,7 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
             printed["data_dir"] = json!(data_dir.path.display().to_string());
             printed["data_dir_source"] = json!(data_dir.source);
             printed["skipped_revisions"] = json!(args.bump_revision);
+            printed["revision_floor"] = json!(floor);
             printed["tail"] = json!(report.tail);
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
@@ -118,6 +120,20 @@ pub(crate) fn run<P: Product>(product: &P, args: &mut RecoverArgs) -> Result<(),
         return Ok(());
     }
     objection.map_or(Ok(()), |objection| Err(Failure::new(Exit::Config, objection)))
+}
+
+/// `None` without a floor. A witness has no store, and no plan either.
+fn skip_command<P: Product>(
+    args: &RecoverArgs,
+    Inspected { record, log }: &Inspected,
+    data_dir: &Path,
+    floor: Option<u64>,
+) -> Result<Option<Bytes>, Failure> {
+    let (Some(command), Some(floor), false) = (P::SKIP, floor, record.is_witness) else {
+        return Ok(None);
+    };
+    let (identity, revisions_min) = (record.identity, args.bump_revision);
+    command(&Skip { data_dir, identity, log, floor, revisions_min }).map(Some)
 }
 
 /// What an earlier attempt has appended stays in the log.

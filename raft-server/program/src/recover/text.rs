@@ -15,14 +15,14 @@ cluster are refused from now on: start them with new data directories, and add t
 pub(super) fn inspection(
     report: &Report,
     plan: Result<&Plan, &Objection>,
-    skipped_revisions: u64,
+    revision_floor: Option<u64>,
     applies: bool,
 ) -> String {
     let mut text = held(report);
     match plan {
         Ok(plan) => {
             planned(&mut text, report, plan);
-            text.push_str(&skip(skipped_revisions));
+            text.push_str(&skip(revision_floor));
             if applies {
                 text.truncate(text.trim_end().len());
             } else {
@@ -67,13 +67,13 @@ fn list(nodes: &[u64]) -> String {
     Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ")
 }
 
-fn skip(revisions: u64) -> String {
-    match revisions {
-        0 => {
+fn skip(floor: Option<u64>) -> String {
+    match floor {
+        None => {
             "- revisions that only the lost nodes had are used again: restart all clients\n".into()
         }
-        _ => format!(
-            "- {revisions} revisions are skipped and the history is compacted, so all watches end\n"
+        Some(floor) => format!(
+            "- revisions are skipped up to {floor} at least and the history is compacted, so all watches end\n"
         ),
     }
 }

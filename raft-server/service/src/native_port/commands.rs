@@ -138,7 +138,8 @@ impl Commands {
         }
         if command.session.is_some() || command.op == Op::OpenSession {
             let owner = Some(Version6::owner_named(sender.name));
-            encoded = self.services.proposer.entry(Version6 { command: encoded, owner, history });
+            let wrapped = Version6 { command: encoded, owner, history, ..Version6::default() };
+            encoded = self.services.proposer.entry(wrapped);
         }
         Proposal { command: encoded, space_use: command.space_use() }
     }

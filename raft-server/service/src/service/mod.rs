@@ -23,6 +23,7 @@ mod backups;
 mod base;
 mod compaction;
 mod corruption;
+mod floor;
 mod following;
 mod freshness;
 mod gate;

@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::floor;
 use super::handle::Services;
 use super::leases::renewals::Renewals;
 use super::leases::timer::Question;
@@ -58,8 +59,11 @@ impl Services {
         let shared =
             Arc::new(SharedParts::new(Replica::new(config, node.clone(), reader), renewals));
         let (services, mut tasks) = Self::with_barriers(Parts::for_runtime_of_node(&shared));
-        let corruption = Arc::clone(&shared.corruption);
-        let until_checked = |patience| async move { corruption.until_checked(patience).await };
+        let (replica, corruption) = (Arc::clone(&shared.replica), Arc::clone(&shared.corruption));
+        let until_checked = |patience| async move {
+            floor::until_committed(&replica).await;
+            corruption.until_checked(patience).await;
+        };
         tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
         tasks.spawn(&node, Arc::clone(&shared.dispatcher).dispatch_events().map(drop));
         tasks.spawn(&node, Arc::clone(&shared.dispatcher).drop_unused_history());

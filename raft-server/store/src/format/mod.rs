@@ -1,6 +1,7 @@
 //! The keys and values of the records on disk.
 
 pub(crate) mod engine;
+pub(crate) mod floor;
 pub(crate) mod layout;
 pub(crate) mod record_keys;
 pub(crate) mod sample;

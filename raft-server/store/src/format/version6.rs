@@ -7,6 +7,8 @@ use bytes::Bytes;
 use prost::Message;
 use raft_core::ports::BootstrapFingerprint;
 
+use super::floor::RevisionFloor;
+
 /// A command that release 0.1.4 stops at.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Version6 {
@@ -19,6 +21,9 @@ pub struct Version6 {
     /// The identity of the history, on which the id of an opened session depends.
     #[prost(fixed64, optional, tag = "3")]
     pub history: Option<u64>,
+    /// In place of a command: skips revisions after a recovery, as [`Version4::Skip`](crate::Version4::Skip) does.
+    #[prost(message, optional, tag = "4")]
+    pub floor: Option<RevisionFloor>,
 }
 
 impl Version6 {

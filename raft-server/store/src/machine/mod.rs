@@ -160,9 +160,13 @@ impl KvStateMachine {
 
     fn apply_entry(&mut self, id: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
         let context = Context::of(&Rules::V2);
-        let Some(Version6 { command, owner, history }) = Version6::from_bytes(entry) else {
+        let Some(Version6 { command, owner, history, floor }) = Version6::from_bytes(entry) else {
             return self.apply_bytes(id, entry, context);
         };
+        if let Some(floor) = floor {
+            self.store.skip(floor.skipped_after(self.store.state.revision));
+            return Ok(Bytes::new());
+        }
         self.apply_bytes(id, &command, Context { owner, history, ..context })
     }
 

@@ -27,7 +27,8 @@ impl KvStateMachine {
     }
 
     /// As [`import`](Self::import), and skips as many revisions: the next write has the one after them. Unless
-    /// it is zero, all earlier revisions are compacted. Every member of the new cluster must skip the same number.
+    /// it is zero, all earlier revisions are compacted, and the store [awaits a floor](crate::KvReader::awaits_floor). Every
+    /// member of the new cluster must skip the same number.
     ///
     /// # Errors
     /// As for [`import`](Self::import), and when no revisions would be left.
@@ -78,8 +79,11 @@ impl KvStateMachine {
             keeps_values_apart,
         )?;
         let mut store = Store::of(database, state)?;
-        if matches!(origin, Origin::AnyCluster { .. }) {
+        if let Origin::AnyCluster { skipped_revisions } = origin {
             store.forget_differing()?;
+            if skipped_revisions > 0 {
+                store.await_floor()?;
+            }
         }
         let maintenance =
             Maintenance::start(&store.database, &self.rank).map_err(OpenError::Thread)?;

@@ -145,8 +145,8 @@ impl<'a> Scan<'a> {
                     hash.bytes(value);
                 }
                 Some(STATUS) => {
-                    // Release 0.1.1 drops the retention when it writes this record.
-                    let Status { indexed_after, is_auth_enabled, auth_revision, retention: _ } =
+                    // Earlier releases drop the other fields when they write this record.
+                    let Status { indexed_after, is_auth_enabled, auth_revision, .. } =
                         decode(value)?;
                     for number in [indexed_after, is_auth_enabled.into(), auth_revision] {
                         hash.number(number);

@@ -64,6 +64,13 @@ impl KvReader {
         self.shared.permit_values_apart();
     }
 
+    /// Whether the store was restored or imported, and no leader has skipped to the [floor](crate::RevisionFloor) since. Its
+    /// next revisions may be those of an earlier history.
+    #[must_use]
+    pub fn awaits_floor(&self) -> bool {
+        self.tables(|tables| tables.floor_due_at).is_some_and(|at| self.compact_revision() <= at)
+    }
+
     pub(super) fn operations(&self) -> OperationCounts {
         *self.shared.operations()
     }

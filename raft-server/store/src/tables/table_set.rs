@@ -36,6 +36,8 @@ pub struct Tables {
     pub(crate) alarms: BTreeSet<(i32, u64)>,
     /// What automatic compaction keeps, if that is set for the whole cluster.
     pub retention: Option<Retention>,
+    /// The revision of the last restore or import that needs a floor.
+    pub(crate) floor_due_at: Option<Revision>,
     /// The users and roles of etcd's API.
     pub users: Users,
     /// The simple tokens of logins.
@@ -93,6 +95,7 @@ impl Tables {
                 self.indexed_after = Some(Revision(status.indexed_after));
                 self.users.is_enabled = status.is_auth_enabled;
                 self.users.revision = status.auth_revision;
+                self.floor_due_at = status.floor_due_at.map(Revision);
                 self.retention = status.retention.map(|retention| match retention {
                     RetainedMilliseconds(time) => Retention::Period(Duration::from_millis(time)),
                     RetainedRevisions(revisions) => Retention::Revisions(revisions),
@@ -112,6 +115,7 @@ impl Tables {
             indexed_after: self.indexed_after.unwrap_or_default().get(),
             is_auth_enabled: self.users.is_enabled,
             auth_revision: self.users.revision,
+            floor_due_at: self.floor_due_at.map(Revision::get),
             retention: self.retention.map(|retention| match retention {
                 Retention::Period(time) => {
                     RetainedMilliseconds(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))

@@ -91,6 +91,10 @@ impl Compaction {
     async fn compact_if_due(&self, schedule: &mut Schedule) -> Result<(), Error> {
         // A new leader may not have applied a longer retention yet.
         self.readiness.read_barrier().await?;
+        // A compaction would count as the skip to the floor.
+        if self.reader.awaits_floor() {
+            return Ok(());
+        }
         let Some(revision) = self.due(schedule) else { return Ok(()) };
         // A command of version 3 would upgrade the store, and one of version 2 has no rights in an upgraded one.
         let is_upgraded = self.reader.is_upgraded();

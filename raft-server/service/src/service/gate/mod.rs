@@ -131,6 +131,11 @@ impl Gate {
                     }
                     Ok(user)
                 };
+                // The first leader may be elected while the command waits, and take it before the floor of revisions.
+                if !self.readiness.has_replayed() {
+                    attempt()?;
+                    return Err(Refused::Behind(ReadError::Refused(Refusal::NoLeader)));
+                }
                 match attempt() {
                     // The right may have been granted at another member.
                     Err(_) if self.reader.tables(|tables| tables.users.is_enabled) => {

@@ -31,7 +31,8 @@ impl Proposer {
     ) -> Result<Bytes, Error> {
         let mut proposal = self.proposal(account, op)?;
         let command = Version4::InSession(session, proposal.command).encode();
-        proposal.command = self.entry(Version6 { command, owner: Some(owner), history: None });
+        proposal.command =
+            self.entry(Version6 { command, owner: Some(owner), ..Version6::default() });
         Ok(self.propose_with(&proposal, Retry::WhileRefused).await?.output)
     }
 

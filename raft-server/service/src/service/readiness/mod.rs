@@ -59,6 +59,11 @@ impl Readiness {
         }
     }
 
+    /// Whether the replay is done. [`until_replayed`](Self::until_replayed) also ends at a node without entries and leader.
+    pub(super) fn has_replayed(&self) -> bool {
+        self.has_replayed_now.load(Acquire)
+    }
+
     /// Waits until the store has the state from before the start, as far as this node can know it.
     pub(crate) async fn until_replayed(&self) -> Result<(), Error> {
         if self.has_replayed_now.load(Acquire) {

@@ -36,6 +36,19 @@ impl Store {
         self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
     }
 
+    /// Notes durably that the first leader has to skip to the floor. It upgrades the store.
+    pub(crate) fn await_floor(&mut self) -> Result<(), ReadError> {
+        if !self.staged.indexes_changes() {
+            self.upgrade();
+        }
+        let mut tables = self.database.tables_mut();
+        tables.floor_due_at = Some(self.state.revision);
+        self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
+        drop(tables);
+        self.write_for_reads()?;
+        self.database.flush()
+    }
+
     pub(super) fn publish(&mut self, member: Member) {
         let differs = self.database.tables().differs(member.node);
         self.set_member(Member { differs, ..member });

@@ -17,6 +17,7 @@ use super::format::{Header, Section};
 use super::reader::Reader;
 use super::version_key;
 use crate::etcd_types::store::Changes;
+use crate::format::floor::RevisionFloor;
 use crate::format::layout::{DamagedRecord, SessionRecord, State, VERSIONS, Version};
 use crate::format::{layout, record_keys};
 use crate::options::KvOptions;
@@ -44,8 +45,10 @@ impl Origin {
             Self::SameCluster | Self::AnyCluster { skipped_revisions: 0 } => return Ok(captured),
             Self::AnyCluster { skipped_revisions } => skipped_revisions,
         };
+        // A saved cluster may be above the highest floor already.
+        let revision_max = RevisionFloor::MAX.max(captured.revision.next().get()).min(REVISION_MAX);
         let revision =
-            captured.revision.get().checked_add(skipped).filter(|it| *it <= REVISION_MAX);
+            captured.revision.get().checked_add(skipped).filter(|it| *it <= revision_max);
         let revision = Revision(revision.ok_or(RestoreError::NoRevisions { skipped })?);
         Ok(State { revision, compact_revision: revision, ..captured })
     }
