@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use raft_core::ReadableBytes;
 use raft_server_daemon::config::{Config, MemoryBudget};
 use raft_server_daemon::server::{KvStorage, check_etcd_certificate, check_etcd_files};
 use raft_server_daemon::{Environment, Failure};
@@ -11,7 +12,7 @@ use raft_server_program::output::Format;
 use raft_server_program::snapshot::RestoreArgs;
 use raft_server_program::verbs::OpenEtcd;
 use raft_server_program::{CheckFiles, Product, Skip, SkipCommand};
-use raft_server_store::{COMMAND_RULES, RevisionFloor, Version4, Version6};
+use raft_server_store::{COMMAND_RULES, MemoryBounds, RevisionFloor, Version4, Version6};
 
 use crate::{snapshot, verbs};
 
@@ -26,6 +27,20 @@ impl Product for KeyValueServer {
 
     fn storage(&self) -> &KvStorage {
         &KvStorage(MemoryBudget::FULL)
+    }
+
+    fn lower_limits(&self, config: &Config) -> Option<String> {
+        let bytes = config.memory.bytes();
+        let MemoryBounds { output_bytes_max, work_bytes_max } = MemoryBounds::of_budget(bytes);
+        (bytes < MemoryBudget::FULL.bytes() && !config.is_witness()).then(|| {
+            format!(
+                "with a memory budget of {}, a transaction or deletion returns at most {} here, and its changes may take {} \
+                 in the whole cluster: split larger ones, or raise memory_bytes",
+                ReadableBytes(bytes),
+                ReadableBytes(output_bytes_max),
+                ReadableBytes(work_bytes_max)
+            )
+        })
     }
 
     async fn start(self, config: Config, around: Surroundings) -> Result<Running, Failure> {

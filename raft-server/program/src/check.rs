@@ -92,6 +92,9 @@ fn check_node<P: Product>(
     for warning in P::CHECK_ETCD_FILES(&config)? {
         lines(format_args!("warning: {warning}"));
     }
+    if let Some(limits) = product.lower_limits(&config) {
+        lines(format_args!("note: {limits}"));
+    }
     server::check_data(&config, product.storage())?;
     for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {
         lines(format_args!("warning: {warning}"));

@@ -61,6 +61,11 @@ pub trait Product {
         Ok(())
     }
 
+    /// What this configuration refuses that an earlier release has served, for `check`.
+    fn lower_limits(&self, _config: &Config) -> Option<String> {
+        None
+    }
+
     /// Starts a node.
     fn start(
         self,

@@ -122,7 +122,9 @@ impl Store {
         reader.history(&filter, (from, reader.revision()), bytes, &Waiting::default()).ok()?;
         let all = RangeRequest { range_end: "\0".into(), ..RangeRequest::default() };
         let success = vec![RequestOp { request: Some(Request::RequestRange(all)) }];
-        let mut txn = reader.read_only_txn(&TxnRequest { success, ..Default::default() }).ok()?;
+        let mut txn = reader
+            .read_only_txn(&TxnRequest { success, ..Default::default() }, reader.memory_bounds())
+            .ok()?;
         let Response::ResponseRange(range) = txn.responses.pop()?.response? else { return None };
         Some(range.count.unsigned_abs())
     }

@@ -69,6 +69,7 @@ mod test_store;
 
 pub use error::{CallError, OpenError, ReadError};
 pub use format::floor::RevisionFloor;
+pub use format::memory_bounds::MemoryBounds;
 pub use format::version4::{COMMAND_RULES, Version4};
 pub use format::version5::Version5;
 pub use format::version6::Version6;

@@ -333,7 +333,7 @@ impl Filled {
         self.store.upgrade();
         let mut run = |op| {
             let command = Command { account: None, op: Some(op) };
-            etcd::apply(&mut self.store, LogId::ORIGIN, command, &Rules::V3).unwrap();
+            etcd::apply(&mut self.store, LogId::ORIGIN, command, Context::of(&Rules::V3)).unwrap();
         };
         for lease in 1..=10 {
             run(Op::Grant(Lease { id: lease, ttl: 60, ..Lease::default() }));

@@ -15,7 +15,7 @@ use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::store::{Account, AuthChange, Command, Expire, Lease, Output};
-use raft_server_store::{Version4, Version5};
+use raft_server_store::{KvStateMachine, MemoryBounds, Version4, Version5, Version6};
 
 use super::store::{self, Store};
 
@@ -273,4 +273,29 @@ fn command_in_a_session_is_applied_once_or_never() {
     let stale = commands::Output::decode(&in_session(&mut log, 1, "a")).unwrap();
     assert!(matches!(stale.outcome, commands::Outcome::Refused(it) if it.ends_session()));
     assert_eq!((log.keys(), stale.revision.get()), (1, 2));
+}
+
+#[test]
+fn long_keys_of_a_lease_are_listed_and_deleted_within_the_memory_bounds() {
+    let mut log = Log::new();
+    let granted_at = log.grant(7);
+    for key in 0..16 {
+        let key = format!("{key:0>1000}").into();
+        log.run(Op::Put(PutRequest { key, lease: 7, ..Default::default() })).unwrap();
+    }
+    let bounds = Some(MemoryBounds { output_bytes_max: 0, work_bytes_max: 64_000 });
+    let command =
+        Command { account: None, op: Some(Op::Revoke(LeaseRequest { id: 7 })) }.to_bytes();
+    let entry = Version6 { command, bounds, ..Version6::default() }.to_bytes();
+    log.1 += 1;
+    let output = log.0.machine().apply(LogId::new(Term(1), LogIndex(log.1)), &entry).unwrap();
+    assert_eq!(Output::from_bytes(&output).unwrap().outcome, Some(Outcome::Ending(granted_at)));
+    assert_eq!(log.keys(), 12);
+
+    log.0.close();
+    for (budget, keys) in [(8 * 14_000, Some(12)), (8 * 13_000, None)] {
+        let machine = KvStateMachine::open(log.0.dir.path(), store::IDENTITY, &store::OPTIONS);
+        let listed = machine.unwrap().within_budget(budget).reader().attached_keys(7);
+        assert_eq!(listed.ok().map(|it| it.len()), keys);
+    }
 }

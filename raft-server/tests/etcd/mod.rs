@@ -16,6 +16,7 @@ mod forced;
 mod grpc;
 mod history;
 mod json;
+mod large_requests;
 mod limits;
 mod locks;
 mod members;

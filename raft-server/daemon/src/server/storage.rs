@@ -45,7 +45,7 @@ impl Storage for KvStorage {
 
     fn open(&self, data_dir: &Path, identity: Identity) -> Result<KvStateMachine, Failure> {
         KvStateMachine::open(&data_dir.join(STORE_DIRECTORY), identity, &self.options())
-            .map(KvStateMachine::sized_by_data)
+            .map(|store| store.sized_by_data().within_budget(self.0.bytes()))
             .map_err(|error| store_failure(&error))
     }
 

@@ -566,6 +566,7 @@ settings! {
     "Process" {
         /// The node's memory budget. Below 2 GiB, caches, buffers and every limit on memory that is not set shrink in
         /// proportion; the other settings show their defaults for 2 GiB. A larger budget enlarges the store's caches.
+        /// It also bounds what one request may return or change.
         memory_bytes: Size, "RAFT_SERVER_MEMORY_BYTES", Bytes,
             text("the limit of the cgroup or the machine, and at most `2GiB`"),
             format!("{} or more", Size(MemoryBudget::BYTES_MIN));

@@ -35,8 +35,8 @@ const SESSION_PAUSE: Duration = Duration::from_millis(100);
 const OWN_SESSIONS_MAX: usize = 64;
 /// Those with a large command, which may wait long for its admission. The others remain for small ones.
 const LARGE_SESSIONS_MAX: usize = 32;
-/// What a session adds to a command: its id, the serial and the owner.
-const SESSION_BYTES_MAX: usize = 40;
+/// What a session adds to a command: its id, the serial, and the wrapping with the owner.
+const SESSION_BYTES_MAX: usize = 64;
 /// Owns the sessions of the nodes. No certificate has this name.
 const NODES: &str = "";
 
@@ -136,10 +136,15 @@ impl Commands {
             let op = Some(store::command::Op::Checked(encoded));
             encoded = store::Command { account: Some(account.clone()), op }.to_bytes();
         }
-        if command.session.is_some() || command.op == Op::OpenSession {
-            let owner = Some(Version6::owner_named(sender.name));
-            let wrapped = Version6 { command: encoded, owner, history, ..Version6::default() };
-            encoded = self.services.proposer.entry(wrapped);
+        let proposer = &self.services.proposer;
+        let has_session = command.session.is_some() || command.op == Op::OpenSession;
+        let owner = has_session.then(|| Version6::owner_named(sender.name));
+        let needs_bounds = matches!(command.op, Op::DeleteRange(_) | Op::Txn(_));
+        let bounds = needs_bounds.then(|| proposer.memory_bounds());
+        if has_session || needs_bounds {
+            let wrapped =
+                Version6 { command: encoded, owner, history, bounds, ..Version6::default() };
+            encoded = proposer.entry(wrapped);
         }
         Proposal { command: encoded, space_use: command.space_use() }
     }

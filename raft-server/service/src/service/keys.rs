@@ -19,8 +19,10 @@ use raft_server_store::etcd_types::etcd::{
 use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
-use raft_server_store::etcd_types::{Error, check_key, check_put, check_range, check_txn};
-use raft_server_store::{CallError, CommandReads, KvReader, RangeRest, Version6, Work};
+use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
+use raft_server_store::{
+    CallError, CommandReads, KvReader, MemoryBounds, RangeRest, Version6, Work,
+};
 use tokio::time::{sleep, timeout};
 
 use super::auth::caller::{Authorized, Caller};
@@ -36,6 +38,8 @@ const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 /// Meanwhile, a range ends if its client takes no part for so long.
 const STALL_TIME_MAX: Duration = Duration::from_secs(5);
+/// The memory of a read-only transaction that is read before it has room.
+const SHORT_TXN: MemoryBounds = MemoryBounds { output_bytes_max: 1 << 20, work_bytes_max: 1 << 20 };
 
 /// Reads and writes keys.
 pub(crate) struct Keys {
@@ -170,27 +174,14 @@ impl Keys {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
         self.freshness.prepare_read_of_keys(is_serializable).await?;
-        let read = || async {
-            let (reads, request) = (CommandReads::of_txn(&request), request.clone());
-            // It has no turns, so a long one must not take a thread of the short ranges.
-            let short = self.replica.read(ReadKind::Range, move |reader, waiting| {
-                let work = Work::of_short_range(waiting);
-                if reads.has_ranges() && reader.output_bytes(&reads, &work).is_err() {
-                    return Ok(Err(request));
-                }
-                reader.read_only_txn(&request).map(Ok)
-            });
-            match short.await? {
-                Ok(response) => Ok(response),
-                Err(long) => {
-                    self.replica
-                        .read(ReadKind::LongRange, move |it, _| it.read_only_txn(&long))
-                        .await
-                }
+        let mut room = Room::of(caller);
+        let read = async {
+            let bytes_of = |it: &Option<TxnResponse>| it.as_ref().map_or(0, Message::encoded_len);
+            match room.read(|| self.short_txn(request.clone()), bytes_of).await? {
+                Some(response) => Ok(response),
+                None => self.long_txn(request.clone(), &mut room).await,
             }
         };
-        let mut room = Room::of(caller);
-        let read = room.read(read, TxnResponse::encoded_len);
         let txn =
             self.auth.read_if_permitted(caller, |grants| grants.permit_txn(&request), read).await?;
         self.replica.count_read();
@@ -198,6 +189,38 @@ impl Keys {
             header: self.replica.header_at(txn.header.unwrap_or_default().revision),
             ..txn
         })
+    }
+
+    /// `None` if a read-only transaction takes long or much memory. It has no turns, and many such threads run at a time.
+    async fn short_txn(&self, request: TxnRequest) -> Result<Option<TxnResponse>, Error> {
+        let read = move |reader: &KvReader, waiting: &_| {
+            let (reads, work) = (CommandReads::of_txn(&request), Work::of_short_range(waiting));
+            if reads.has_ranges() && reader.output_bytes(&reads, &work).is_err() {
+                return Ok(None);
+            }
+            match reader.read_only_txn(&request, SHORT_TXN) {
+                Err(CallError::Refused(error)) if error.code() == Code::ResourceExhausted => {
+                    Ok(None)
+                }
+                read => read.map(Some),
+            }
+        };
+        self.replica.read(ReadKind::Range, read).await
+    }
+
+    /// Waits for the room of its response before it builds that.
+    async fn long_txn(&self, request: TxnRequest, room: &mut Room) -> Result<TxnResponse, Error> {
+        let (reads, bounds) = (CommandReads::of_txn(&request), self.reader.memory_bounds());
+        let estimate = move |reader: &KvReader, waiting: &_| {
+            let bytes = reader.output_bytes(&reads, &Work::of_version3(waiting));
+            Ok::<_, CallError>(bytes.unwrap_or(bounds.output_bytes_max))
+        };
+        let bytes = self.replica.read(ReadKind::LongRange, estimate).await?;
+        room.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await;
+        let read = move |reader: &KvReader, _: &_| reader.read_only_txn(&request, bounds);
+        let response = self.replica.read(ReadKind::LongRange, read).await?;
+        room.keep(response.encoded_len());
+        Ok(response)
     }
 
     pub(crate) async fn compact(

@@ -71,6 +71,7 @@ impl Services {
         tasks.spawn(&node, Arc::clone(&shared.readiness).follow_contact());
         tasks.spawn(&node, Arc::clone(&shared.versions).follow_versions());
         tasks.spawn(&node, Arc::clone(&shared.versions).permit_store_format());
+        tasks.spawn(&node, Arc::clone(&shared.proposer).announce_memory());
         tasks.spawn(&node, Arc::clone(&shared.corruption).request_checks());
         tasks.spawn(&node, Arc::clone(&shared.corruption).judge_digests());
         tasks.spawn(&node, Arc::clone(&shared.corruption).follow_own_alarm());

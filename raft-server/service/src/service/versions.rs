@@ -87,6 +87,17 @@ impl Versions {
         is_agreed
     }
 
+    /// Returns false if the node stops before.
+    pub(super) async fn until_version6_is_agreed(&self) -> bool {
+        let mut history = self.replica.node.history();
+        while !self.is_version6_agreed() {
+            if history.changed().await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Lets the store keep large values apart once no member can return to a release that would not open it.
     pub(super) async fn permit_store_format(self: Arc<Self>) {
         let mut history = self.replica.node.history();

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use raft_server_protocol::commands::{KeyRange, Revision, Rules};
+use raft_server_protocol::commands::{KeyRange, Revision};
 
 use super::store::Store;
 use crate::error::{OperationError, ReadError};
@@ -53,10 +53,10 @@ impl<'a> Executor<'a> {
     /// Keeps all changes of `operations`, or none if they fail.
     pub(super) fn run<T, E>(
         store: &'a mut Store,
-        rules: &'static Rules,
+        budget: Budget,
         operations: impl FnOnce(&mut Self) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (budget, counts) = (Budget::new(rules), OperationCounts::default());
+        let counts = OperationCounts::default();
         let mut executor = Self { store, budget, counts, has_changed: false, keys_before: None };
         let outcome = operations(&mut executor);
         if outcome.is_ok() {
@@ -100,7 +100,9 @@ impl<'a> Executor<'a> {
         {
             let version = record.version()?;
             self.budget.charge_output(key, version.value.len())?;
-            previous = Some(returned(&version, key.clone(), view.values())?);
+            if self.budget.keeps_output() {
+                previous = Some(returned(&version, key.clone(), view.values())?);
+            }
         }
         let set = NewVersion::after(old.map(|old| old.version), at, value, lease);
         let before = old.map(Before::of);
@@ -123,7 +125,9 @@ impl<'a> Executor<'a> {
             let key = Bytes::copy_from_slice(key);
             if let Some(returned) = returns {
                 budget.charge_output(&key, version.value.len())?;
-                previous.push(returned(version, key.clone(), view.values())?);
+                if budget.keeps_output() {
+                    previous.push(returned(version, key.clone(), view.values())?);
+                }
             }
             // A staged version is read with its value, also if that is going to be apart.
             let stored = view.staged.get(&key).and_then(Change::stored).unwrap_or(*version);

@@ -13,7 +13,8 @@ use super::context::Context;
 use crate::etcd_types::etcd::compare::Operand;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::store::command::Op;
-use crate::etcd_types::{etcd, store};
+use crate::etcd_types::{Code, etcd, store};
+use crate::format::memory_bounds::MemoryBounds;
 use crate::test_store::TestStore;
 
 /// For each seed.
@@ -31,8 +32,34 @@ fn released_commands_have_the_outputs_and_effects_of_their_release() {
     assert_eq!([0, 1, 2, 3].map(checksum), CHECKSUMS);
 }
 
+/// A member with little memory only counts an output that another one builds.
+#[test]
+fn refusals_and_effects_do_not_depend_on_how_much_of_an_output_is_kept() {
+    let small = MemoryBounds { output_bytes_max: 400, work_bytes_max: 1_700 };
+    for (seed, bounds) in [(0, MemoryBounds::NONE), (1, small)] {
+        let context = Context { bounds, ..Context::of(&SMALL[1]) };
+        let (all, state) = applied(seed, context);
+        for kept_bytes_max in [0, 200] {
+            let (outputs, other) = applied(seed, Context { kept_bytes_max, ..context });
+            assert!(state == other, "seed {seed}, {kept_bytes_max} bytes");
+            let mut different = all.iter().zip(&outputs).filter(|(a, b)| a != b).peekable();
+            assert!(different.peek().is_some());
+            for (built, counted) in different {
+                assert!(store::Output::from_bytes(built).is_ok(), "seed {seed}");
+                assert_eq!(store::Output::from_bytes(counted).unwrap_err().code(), Code::Unknown);
+            }
+        }
+    }
+}
+
 fn checksum(seed: u64) -> u32 {
-    let (mut machine, mut outputs) = (TestStore::new(), 0);
+    let (outputs, state) = applied(seed, Context::of(&SMALL[1]));
+    crc32c::crc32c(&[outputs.concat(), state].concat())
+}
+
+/// The outputs, and the captured state. The context is that of the commands of version 3.
+fn applied(seed: u64, context: Context) -> (Vec<Bytes>, Vec<u8>) {
+    let (mut machine, mut outputs) = (TestStore::new(), Vec::new());
     let machine = &mut machine.machine;
     let mut draws = Draws { prng: Prng::new(seed), revision: 0 };
     let id = |index| LogId::new(Term(1), LogIndex(index));
@@ -51,16 +78,16 @@ fn checksum(seed: u64) -> u32 {
             native::Output { revision: store.state.revision, outcome }.encode()
         } else {
             let command = store::Command { account: None, op: Some(draws.etcd_op()) };
-            let outcome = super::etcd::apply(store, id(index), command, &SMALL[1]).unwrap();
+            let outcome = super::etcd::apply(store, id(index), command, context).unwrap();
             store::Output { revision: store.state.revision.field(), outcome }.to_bytes()
         };
-        outputs = crc32c::crc32c_append(outputs, &output);
+        outputs.push(output);
         if draws.prng.one_in(10) {
             machine.flush(id(index)).unwrap();
         }
     }
     machine.flush(id(COMMANDS)).unwrap();
-    crc32c::crc32c_append(outputs, &machine.capture().unwrap().read_to_end(usize::MAX).unwrap())
+    (outputs, machine.capture().unwrap().read_to_end(usize::MAX).unwrap().to_vec())
 }
 
 /// Draws commands on few keys, for a store at a revision.

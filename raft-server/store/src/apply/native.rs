@@ -36,7 +36,7 @@ pub(crate) fn apply(
     context: Context,
 ) -> Result<Outcome, ReadError> {
     let rules = context.rules;
-    let applied = Executor::run(store, rules, |executor| match op {
+    let applied = Executor::run(store, context.budget(), |executor| match op {
         Op::Put(request) => put(executor, request).map(|prev_kv| Outcome::Put { prev_kv }),
         Op::DeleteRange(request) => delete(executor, request).map(Outcome::DeleteRange),
         Op::Txn(request) => txn(executor, request).map(Outcome::Txn),

@@ -3,6 +3,7 @@
 pub(crate) mod engine;
 pub(crate) mod floor;
 pub(crate) mod layout;
+pub(crate) mod memory_bounds;
 pub(crate) mod record_keys;
 pub(crate) mod sample;
 pub(crate) mod total;

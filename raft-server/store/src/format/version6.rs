@@ -8,6 +8,8 @@ use prost::Message;
 use raft_core::ports::BootstrapFingerprint;
 
 use super::floor::RevisionFloor;
+use super::memory_bounds::MemoryBounds;
+use crate::etcd_types::store::MemberMemory;
 
 /// A command that release 0.1.4 stops at.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -24,6 +26,12 @@ pub struct Version6 {
     /// In place of a command: skips revisions after a recovery, as [`Version4::Skip`](crate::Version4::Skip) does.
     #[prost(message, optional, tag = "4")]
     pub floor: Option<RevisionFloor>,
+    /// Beyond these, the command is refused.
+    #[prost(message, optional, tag = "5")]
+    pub bounds: Option<MemoryBounds>,
+    /// In place of a command: records a bound of a member, for the proposers of later commands. It upgrades the store.
+    #[prost(message, optional, tag = "6")]
+    pub announcement: Option<MemberMemory>,
 }
 
 impl Version6 {

@@ -126,6 +126,14 @@ impl KvStateMachine {
         self
     }
 
+    /// Sets the memory budget of the node, from which the [bounds of a request](KvReader::memory_bounds) follow. The default is
+    /// 2 GiB. No command's effect depends on it.
+    #[must_use]
+    pub fn within_budget(self, bytes: u64) -> Self {
+        self.shared.set_budget(bytes);
+        self
+    }
+
     /// Neither sends nor requests snapshots as files, whose bytes differ from run to run: for simulations.
     #[must_use]
     pub fn without_files(mut self) -> Self {
@@ -159,15 +167,24 @@ impl KvStateMachine {
     }
 
     fn apply_entry(&mut self, id: LogId, entry: &Bytes) -> Result<Bytes, ApplyError> {
-        let context = Context::of(&Rules::V2);
-        let Some(Version6 { command, owner, history, floor }) = Version6::from_bytes(entry) else {
+        let kept_bytes_max = self.shared.memory_bounds().output_bytes_max;
+        let context = Context { kept_bytes_max, ..Context::of(&Rules::V2) };
+        let Some(Version6 { command, owner, history, floor, bounds, announcement }) =
+            Version6::from_bytes(entry)
+        else {
             return self.apply_bytes(id, entry, context);
         };
         if let Some(floor) = floor {
             self.store.skip(floor.skipped_after(self.store.state.revision));
             return Ok(Bytes::new());
         }
-        self.apply_bytes(id, &command, Context { owner, history, ..context })
+        if let Some(announcement) = announcement {
+            self.upgrade()?;
+            self.store.announce(announcement);
+            return Ok(Bytes::new());
+        }
+        let bounds = bounds.unwrap_or(context.bounds);
+        self.apply_bytes(id, &command, Context { owner, history, bounds, ..context })
     }
 
     /// The command names its rules, which replace those of the context.
@@ -266,8 +283,7 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.store.apply_command(context.with_rules(rules), id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command, context.rules)
-                .map(|it| self.store.etcd_output(it))
+            etcd::apply(&mut self.store, id, command, context).map(|it| self.store.etcd_output(it))
         };
         if requests_digest && output.is_ok() {
             self.digests.begin(&self.store.database, id.index);
@@ -291,7 +307,8 @@ impl KvStateMachine {
         command: &Bytes,
         context: Context,
     ) -> Result<Bytes, StorageFailure> {
-        let context = context.with_rules(&Rules::V2);
+        // The session keeps the output, so every member builds it.
+        let context = Context { rules: &Rules::V2, kept_bytes_max: u64::MAX, ..context };
         let known = self.store.output_in_session(context, id, Some(session));
         if let Some(output) = known.map_err(|error| self.record_failure(&error))? {
             return Ok(output);

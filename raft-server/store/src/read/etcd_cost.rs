@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use raft_server_protocol::commands::{KeyRange, Revision, Rules};
+use raft_server_protocol::commands::{KeyRange, Revision, Rules, StoreRefusal};
 
 use super::cost::{Cost, Returned, Scan};
 use super::reader::{self, KvReader};
@@ -24,6 +24,8 @@ pub struct CommandReads {
     branches: [Vec<Read>; 2],
     /// The most that its ranges may return of what it writes itself.
     own_bytes: u64,
+    /// It is refused if it may return more of what the store has.
+    bytes_max: Option<u64>,
 }
 
 struct Read {
@@ -55,11 +57,21 @@ impl CommandReads {
             let returning = reads.iter().filter(|read| read.returned.keys > 0).count();
             own_bytes = own_bytes.max(written * returning as u64);
         }
-        Self { branches, own_bytes }
+        Self { branches, own_bytes, bytes_max: None }
     }
 
-    fn output_bytes(&self, of_store: u64) -> u64 {
-        (of_store + self.own_bytes).min(Rules::V3.output_bytes_max)
+    /// Lets the estimate refuse the command, if either branch may return more than this.
+    #[must_use]
+    pub fn refused_above(self, bytes_max: u64) -> Self {
+        Self { bytes_max: Some(bytes_max), ..self }
+    }
+
+    fn output_bytes(&self, of_store: u64, reader: &KvReader) -> Result<u64, StoreRefusal> {
+        if let Some(bytes_max) = self.bytes_max.filter(|it| of_store > *it) {
+            return Err(StoreRefusal::TooLarge { bytes_max });
+        }
+        let bytes_max = Rules::V3.output_bytes_max.min(reader.memory_bounds().output_bytes_max);
+        Ok((of_store + self.own_bytes).min(bytes_max))
     }
 
     /// Whether its work depends on the content of the store.
@@ -69,7 +81,7 @@ impl CommandReads {
 }
 
 impl KvReader {
-    /// The size of the output of a command at present, if it has no ranges and its keys are in memory.
+    /// The size of the output of a command at present, if it has no ranges, its keys are in memory, and it is not refused.
     pub fn output_bytes_in_memory(&self, reads: &CommandReads) -> Result<Option<u64>, ReadError> {
         let mut bytes_max = 0;
         for branch in &reads.branches {
@@ -84,7 +96,7 @@ impl KvReader {
             }
             bytes_max = bytes.max(bytes_max);
         }
-        Ok(Some(reads.output_bytes(bytes_max)))
+        Ok(reads.output_bytes(bytes_max, self).ok())
     }
 
     /// The size of the output of a command at present. It is refused if it is too much work for the log. May wait
@@ -104,7 +116,7 @@ impl KvReader {
             }
             bytes_max = cost.output_bytes().max(bytes_max);
         }
-        Ok(reads.output_bytes(bytes_max))
+        Ok(reads.output_bytes(bytes_max, self)?)
     }
 }
 

@@ -83,7 +83,9 @@ impl KvReader {
     pub fn begin_range(&self, request: RangeRequest) -> Result<RangeRead, CallError> {
         let (database, keys) = (self.database(), key_range(&request.key, &request.range_end));
         let scan = Scan::begin(&database, &keys, revision_of(request.revision))?;
-        let selection = Selection::new(&request, PART_BYTES);
+        let bytes_max = self.memory_bounds().work_bytes_max.min(Rules::V3.output_bytes_max);
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
+        let selection = Selection::new(&request, PART_BYTES).sorting_at_most(bytes_max);
         Ok(RangeRead { request, database, scan, selection })
     }
 }
@@ -103,10 +105,8 @@ impl RangeRead {
     /// the others if there are any. May wait for the disk.
     pub fn turn(mut self, work: &Work) -> Result<ControlFlow<Ended, Self>, CallError> {
         let has_ended = self.read_on(work)?;
-        let bytes_max = Rules::V3.output_bytes_max;
-        if self.selection.kept_bytes() as u64 > bytes_max {
-            // Only a sorted range keeps all its keys.
-            return Err(StoreRefusal::TooLarge { bytes_max }.into());
+        if let Some(bytes_max) = self.selection.exceeded_bound() {
+            return Err(StoreRefusal::TooLarge { bytes_max: bytes_max as u64 }.into());
         }
         Ok(if has_ended { ControlFlow::Break(self.finish()?) } else { ControlFlow::Continue(self) })
     }
@@ -132,7 +132,7 @@ impl RangeRead {
         };
         let mut bytes = keys.iter().map(|selected| selected.bytes).sum();
         let mut tail_keys = 0;
-        if let Some(Tail { first, keys, bytes: tail_bytes }) = tail {
+        if let Some(Tail { first, keys, bytes: tail_bytes, .. }) = tail {
             let end = key_range(&request.key, &request.range_end).end();
             scan.rest = Some(Interval { start: first, end });
             (tail_keys, bytes) = (keys, bytes + tail_bytes);

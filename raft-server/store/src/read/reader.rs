@@ -13,6 +13,7 @@ use super::hash;
 use super::view::View;
 use crate::error::{OperationError, ReadError};
 use crate::format::engine::Snapshot;
+use crate::format::memory_bounds::MemoryBounds;
 use crate::storage::{Database, EMPTY, OperationCounts, Rank, SharedDatabase};
 use crate::tables::table_set::Tables;
 
@@ -62,6 +63,12 @@ impl KvReader {
     /// cannot open the store afterwards. No output and no captured state depends on it.
     pub fn permit_values_apart(&self) {
         self.shared.permit_values_apart();
+    }
+
+    /// The memory that one request may take at this node.
+    #[must_use]
+    pub fn memory_bounds(&self) -> MemoryBounds {
+        self.shared.memory_bounds()
     }
 
     /// Whether the store was restored or imported, and no leader has skipped to the [floor](crate::RevisionFloor) since. Its

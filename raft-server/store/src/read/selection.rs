@@ -10,11 +10,13 @@ use crate::error::ReadError;
 use crate::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use crate::etcd_types::etcd::{KeyValue, RangeRequest};
 use crate::format::layout::Version;
+use crate::format::memory_bounds::RETURNED_KEY_BYTES;
 use crate::format::value::Value;
 use crate::storage::Values;
 
 /// What a selected key takes in memory besides its bytes.
-const KEY_OVERHEAD_BYTES: usize = 128;
+#[expect(clippy::cast_possible_truncation, reason = "a small constant")]
+const KEY_OVERHEAD_BYTES: usize = RETURNED_KEY_BYTES as usize;
 
 /// A selected key. Its value may be left on disk.
 #[derive(Debug)]
@@ -40,7 +42,10 @@ pub(crate) struct Selections {
 pub(crate) struct Tail {
     pub(crate) first: Bytes,
     pub(crate) keys: usize,
+    /// What they take in the response.
     pub(crate) bytes: usize,
+    /// The lengths of their keys and values.
+    pub(crate) content_bytes: usize,
 }
 
 /// Receives all keys of a range in ascending order.
@@ -52,6 +57,8 @@ pub(crate) struct Selection {
     /// Beyond this, keys or their values are not kept.
     kept_bytes_max: usize,
     kept_bytes: usize,
+    /// A scan ends once the kept keys exceed this.
+    sorted_bytes_max: usize,
     result: Selections,
 }
 
@@ -63,8 +70,25 @@ impl Selection {
             is_sorted: request.is_sorted(),
             kept_bytes_max,
             kept_bytes: 0,
+            sorted_bytes_max: usize::MAX,
             result: Selections::default(),
         }
+    }
+
+    /// The same, for a scan that ends once a sorted range keeps more than this.
+    pub(crate) fn sorting_at_most(self, sorted_bytes_max: usize) -> Self {
+        Self { sorted_bytes_max, ..self }
+    }
+
+    /// The bound that a sorted range has exceeded, if it has.
+    pub(crate) fn exceeded_bound(&self) -> Option<usize> {
+        (self.is_sorted && self.kept_bytes > self.sorted_bytes_max).then_some(self.sorted_bytes_max)
+    }
+
+    /// The memory that the selected keys would take if all were kept.
+    pub(crate) fn selected_bytes(&self) -> usize {
+        let of_tail = |tail: &Tail| tail.keys * KEY_OVERHEAD_BYTES + tail.content_bytes;
+        self.kept_bytes + self.result.tail.as_ref().map_or(0, of_tail)
     }
 
     /// The memory of the kept keys.
@@ -94,9 +118,11 @@ impl Selection {
         let bytes = returned.response_bytes(key);
         let fits = self.kept_bytes < self.kept_bytes_max;
         if !fits && !self.is_sorted {
-            let first = || Tail { first: Bytes::copy_from_slice(key), keys: 0, bytes: 0 };
+            let first =
+                || Tail { first: Bytes::copy_from_slice(key), keys: 0, bytes: 0, content_bytes: 0 };
             let tail = tail.get_or_insert_with(first);
             (tail.keys, tail.bytes) = (tail.keys + 1, tail.bytes + bytes);
+            tail.content_bytes += key.len() + returned.value.len();
             return Ok(());
         }
         let kept = match self.request.sort_target() {
@@ -152,7 +178,8 @@ impl Selector for Selection {
         version: &Version<'_>,
         values: Values<'_>,
     ) -> Result<ControlFlow<()>, ReadError> {
-        self.add(key, version, values).map(ControlFlow::Continue)
+        self.add(key, version, values)?;
+        Ok(self.exceeded_bound().map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(())))
     }
 
     fn only_counts(&self) -> bool {

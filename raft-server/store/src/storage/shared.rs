@@ -1,12 +1,13 @@
 //! The current database, which a restore replaces.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use tokio::sync::watch;
 
 use super::database::Database;
 use super::operation_counts::OperationCounts;
+use crate::format::memory_bounds::MemoryBounds;
 
 /// The current database, for the threads that read it. A read uses one database from its beginning
 /// to its end; a replaced one is closed when its last read ends.
@@ -17,6 +18,7 @@ pub(crate) struct SharedDatabase {
     changes_of_tables: watch::Sender<()>,
     operations: Arc<Mutex<OperationCounts>>,
     permits_values_apart: Arc<AtomicBool>,
+    budget_bytes: Arc<AtomicU64>,
 }
 
 impl SharedDatabase {
@@ -28,7 +30,16 @@ impl SharedDatabase {
             changes_of_tables,
             operations,
             permits_values_apart,
+            budget_bytes: Arc::new(AtomicU64::new(MemoryBounds::FULL_BUDGET_BYTES)),
         }
+    }
+
+    pub(crate) fn set_budget(&self, bytes: u64) {
+        self.budget_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn memory_bounds(&self) -> MemoryBounds {
+        MemoryBounds::of_budget(self.budget_bytes.load(Ordering::Relaxed))
     }
 
     pub(crate) fn permit_values_apart(&self) {

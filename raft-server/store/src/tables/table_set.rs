@@ -15,7 +15,7 @@ use crate::error::ReadError;
 use crate::etcd_types::etcd::{AlarmMember, AlarmType};
 use crate::etcd_types::follow::{Following, Part};
 use crate::etcd_types::store::status::Retention::{RetainedMilliseconds, RetainedRevisions};
-use crate::etcd_types::store::{Lease, Member, Role, Status, User};
+use crate::etcd_types::store::{Lease, Member, MemberMemory, Role, Status, User};
 use crate::format::engine::Db;
 use crate::format::layout::DamagedRecord;
 use crate::format::record_keys;
@@ -38,6 +38,8 @@ pub struct Tables {
     pub retention: Option<Retention>,
     /// The revision of the last restore or import that needs a floor.
     pub(crate) floor_due_at: Option<Revision>,
+    /// The [bound](crate::MemoryBounds::work_bytes_max) that each node has announced last.
+    pub work_bytes_max: BTreeMap<u64, u64>,
     /// The users and roles of etcd's API.
     pub users: Users,
     /// The simple tokens of logins.
@@ -96,6 +98,8 @@ impl Tables {
                 self.users.is_enabled = status.is_auth_enabled;
                 self.users.revision = status.auth_revision;
                 self.floor_due_at = status.floor_due_at.map(Revision);
+                self.work_bytes_max =
+                    status.memory.iter().map(|it| (it.node, it.work_bytes_max)).collect();
                 self.retention = status.retention.map(|retention| match retention {
                     RetainedMilliseconds(time) => Retention::Period(Duration::from_millis(time)),
                     RetainedRevisions(revisions) => Retention::Revisions(revisions),
@@ -111,11 +115,13 @@ impl Tables {
     }
 
     pub(crate) fn status(&self) -> Status {
+        let announcement = |(&node, &work_bytes_max)| MemberMemory { node, work_bytes_max };
         Status {
             indexed_after: self.indexed_after.unwrap_or_default().get(),
             is_auth_enabled: self.users.is_enabled,
             auth_revision: self.users.revision,
             floor_due_at: self.floor_due_at.map(Revision::get),
+            memory: self.work_bytes_max.iter().map(announcement).collect(),
             retention: self.retention.map(|retention| match retention {
                 Retention::Period(time) => {
                     RetainedMilliseconds(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))

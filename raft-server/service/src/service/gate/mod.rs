@@ -173,7 +173,11 @@ impl Gate {
     ) -> Result<Result<u64, Reads>, Error> {
         Ok(match candidate {
             Candidate::Etcd(_, op) => {
-                let reads = CommandReads::of(op);
+                let mut reads = CommandReads::of(op);
+                // Without bounds in its entry, the command would be applied although this node cannot respond.
+                if !matches!(op, Op::Put(_)) && !self.versions.is_version6_agreed() {
+                    reads = reads.refused_above(self.reader.memory_bounds().output_bytes_max);
+                }
                 let bytes = self.reader.output_bytes_in_memory(&reads);
                 bytes.map_err(CallError::from)?.ok_or(Reads::Etcd(reads))
             }

@@ -2,6 +2,7 @@
 
 pub(super) mod batches;
 mod disk_space;
+mod memory;
 pub(super) mod operations;
 
 use std::sync::Arc;

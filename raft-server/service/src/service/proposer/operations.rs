@@ -15,9 +15,15 @@ impl Proposer {
     pub(crate) async fn propose(&self, account: Option<Account>, op: Op) -> Result<Output, Error> {
         // Version 5 has other rules only for these.
         let differs = matches!((&op, &account), (Op::Auth(_), _) | (Op::Grant(_), Some(_)));
+        let needs_bounds =
+            matches!(op, Op::DeleteRange(_) | Op::Txn(_) | Op::Revoke(_) | Op::Expire(_));
         let mut proposal = self.proposal(account, op)?;
         if differs && self.versions.is_version5_agreed() {
             proposal.command = Version5(proposal.command).encode();
+        }
+        if needs_bounds {
+            let (command, bounds) = (proposal.command, Some(self.memory_bounds()));
+            proposal.command = self.entry(Version6 { command, bounds, ..Version6::default() });
         }
         Output::from_bytes(&self.propose_with(&proposal, Retry::WhileRefused).await?.output)
     }
@@ -48,11 +54,24 @@ impl Proposer {
     }
 
     /// Proposes the command of a follower, if the disk has space for it.
-    pub(crate) async fn propose_as_leader(&self, command: Bytes) -> Result<Bytes, Error> {
+    pub(crate) async fn propose_as_leader(&self, mut command: Bytes) -> Result<Bytes, Error> {
+        // The follower responds with the output of this node, which builds none beyond its own bound.
+        let bytes_max = self.reader.memory_bounds().output_bytes_max;
+        if let Some(mut wrapped) = Version6::from_bytes(&command)
+            && let Some(bounds) = &mut wrapped.bounds
+            && bounds.output_bytes_max > bytes_max
+        {
+            bounds.output_bytes_max = bytes_max;
+            command = wrapped.to_bytes();
+        }
         let inner = Version6::unwrapped(&command);
         let inner = Version5::decode(&inner).map_or(inner, |it| it.0);
-        let op = Command::from_bytes(&inner).and_then(|command| command.op);
-        let space_use = op.map_or(SpaceUse::Writes, |op| op.space_use());
+        let space_use = match Command::from_bytes(&inner).and_then(|command| command.op) {
+            Some(op) => op.space_use(),
+            // An announcement wraps no command.
+            None if inner.is_empty() => SpaceUse::Compacts,
+            None => SpaceUse::Writes,
+        };
         if !self.replica.leads() {
             return Err(Error::NO_LEADER);
         }

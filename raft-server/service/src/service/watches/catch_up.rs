@@ -5,7 +5,7 @@ use std::sync::Arc;
 use raft_server_port::budgets::{Budget, Share};
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::WatchResponse;
-use raft_server_store::{History, HistoryBytes, KvReader, ReadError};
+use raft_server_store::{History, HistoryBytes, KvReader, MemoryBounds, ReadError};
 
 use super::queue::Serial;
 use super::response::memory_of;
@@ -18,7 +18,7 @@ const PART_BYTES_MIN: usize = 16 << 10;
 /// A revision is read whole. One with more bytes of events needs a place in the budget of large revisions, and so
 /// does one above the smaller part while the budget of the identity is used up.
 const SMALL_REVISION_BYTES_MAX: usize = 16 << 20;
-/// The most bytes of events that one revision may have for one watch.
+/// The most bytes of events that one revision may have for one watch, unless the memory budget permits fewer.
 const REVISION_BYTES_MAX: usize = 512 << 20;
 
 impl WatchSet {
@@ -52,7 +52,7 @@ impl WatchSet {
             let has_place = place.is_some();
             // The budget is read and charged on the thread: many streams wait for it together.
             let read = move |reader: &KvReader, waiting: &_| {
-                let limits = limits(&budget, has_place);
+                let limits = limits(&budget, has_place, reader.memory_bounds());
                 let history = reader.history(&filter, (from, last), limits, waiting)?;
                 let share = share_of(&history, &budget).filter(|_| !has_place);
                 Ok::<_, ReadError>((
@@ -109,13 +109,16 @@ impl WatchSet {
     }
 }
 
-fn limits(budget: &Budget, has_place: bool) -> HistoryBytes {
+fn limits(budget: &Budget, has_place: bool, bounds: MemoryBounds) -> HistoryBytes {
+    // On their way to the client, events take up to three times their size: all that the budget leaves.
+    let large = usize::try_from(bounds.work_bytes_max / 3 * 2).unwrap_or(usize::MAX);
+    let large = large.clamp(SMALL_REVISION_BYTES_MAX, REVISION_BYTES_MAX);
     let (part, small) = if budget.is_used_up() {
         (PART_BYTES_MIN, PART_BYTES_MIN)
     } else {
         (PART_BYTES_MAX, SMALL_REVISION_BYTES_MAX)
     };
-    HistoryBytes { part, revision_max: if has_place { REVISION_BYTES_MAX } else { small } }
+    HistoryBytes { part, revision_max: if has_place { large } else { small } }
 }
 
 fn share_of(history: &History, budget: &Arc<Budget>) -> Option<Share> {

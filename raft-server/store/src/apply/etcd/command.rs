@@ -6,6 +6,7 @@ use raft_server_protocol::space::SpaceUse;
 
 use super::{keys, leases};
 use crate::access::{Grants, Right, log_change};
+use crate::apply::context::Context;
 use crate::apply::executor::Executor;
 use crate::apply::store::Store;
 use crate::error::{CallError, ReadError};
@@ -21,14 +22,14 @@ pub(crate) fn apply(
     store: &mut Store,
     id: LogId,
     Command { account, op }: Command,
-    rules: &'static Rules,
+    context: Context,
 ) -> Result<Option<Outcome>, ReadError> {
     let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
     let applied: Result<_, CallError> = op.ok_or_else(malformed).and_then(|op| {
-        let grants = admit(store, account.as_ref(), &op, rules)?;
+        let grants = admit(store, account.as_ref(), &op, context.rules)?;
         let change = if let Op::Auth(auth) = &op { auth.change.as_ref() } else { None };
         let change = change.map(Change::describe);
-        let outcome = apply_op(store, id, op, &grants, rules)?;
+        let outcome = apply_op(store, id, op, &grants, context)?;
         if let Some(change) = change {
             log_change(&change, id.index, account.as_ref());
         }
@@ -77,7 +78,7 @@ pub(super) fn apply_op(
     id: LogId,
     op: Op,
     grants: &Grants,
-    rules: &'static Rules,
+    context: Context,
 ) -> Result<Option<Outcome>, CallError> {
     // Clients of etcd take revision 0 for none. A member that only announces itself changes no revision.
     if !matches!(op, Op::Publish(_) | Op::Check(_) | Op::Differs(_)) {
@@ -87,17 +88,13 @@ pub(super) fn apply_op(
     match op {
         Op::Begin(_) | Op::Checked(_) => {}
         Op::Put(put) => {
-            let response = Executor::run(store, rules, |it| keys::put(it, &put))?;
+            let response = Executor::run(store, context.budget(), |it| keys::put(it, &put))?;
             return Ok(Some(Outcome::Put(response)));
         }
         Op::DeleteRange(delete) => {
-            let response = Executor::run(store, rules, |it| keys::delete(it, &delete))?;
-            return Ok(Some(Outcome::DeleteRange(response)));
+            return run(store, context, |it| keys::delete(it, &delete).map(Outcome::DeleteRange));
         }
-        Op::Txn(txn) => {
-            let response = Executor::run(store, rules, |it| keys::txn(it, &txn))?;
-            return Ok(Some(Outcome::Txn(response)));
-        }
+        Op::Txn(txn) => return run(store, context, |it| keys::txn(it, &txn).map(Outcome::Txn)),
         Op::Compact(compact) => {
             let revision = u64::try_from(compact.revision).map_err(|_| Error::COMPACTED)?;
             if revision > 0 && Revision(revision) == store.state.compact_revision {
@@ -106,9 +103,11 @@ pub(super) fn apply_op(
             store.compact(Revision(revision))?;
         }
         Op::Grant(lease) => leases::grant(store, lease, id.index)?,
-        Op::Revoke(revoke) => return Ok(leases::revoke(store, revoke.id)?.map(Outcome::Ending)),
+        Op::Revoke(revoke) => {
+            return Ok(leases::revoke(store, revoke.id, context.bounds)?.map(Outcome::Ending));
+        }
         Op::Expire(expire) if expire.term == id.term.get() => {
-            leases::expire(store, &expire)?;
+            leases::expire(store, &expire, context.bounds)?;
         }
         Op::Expire(_) => return Err(Error::NOT_LEADER.into()),
         Op::Publish(member) => store.publish(member),
@@ -121,8 +120,29 @@ pub(super) fn apply_op(
         Op::Alarm(request) => return Ok(Some(Outcome::Alarm(store.change_alarm(&request)))),
         Op::Login(login) => store.log_in(&login)?,
         Op::Auth(auth) => {
-            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id, rules)?;
+            store.change_users(
+                auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?,
+                id,
+                context.rules,
+            )?;
         }
     }
     Ok(None)
+}
+
+/// Runs an operation whose output may be too large for this node. Since version 6 it never is for the node that has proposed it.
+fn run(
+    store: &mut Store,
+    context: Context,
+    operation: impl FnOnce(&mut Executor<'_>) -> Result<Outcome, CallError>,
+) -> Result<Option<Outcome>, CallError> {
+    const NOT_KEPT: &str = "the request was applied, but its response is too large for the memory_bytes of this member: do \
+                            not repeat it, and read the keys with a range";
+    Executor::run(store, context.budget().keeping(context.kept_bytes_max), |executor| {
+        let outcome = operation(executor)?;
+        if executor.budget.keeps_output() {
+            return Ok(Some(outcome));
+        }
+        Ok(Some(Outcome::Failure(Error::new(Code::Unknown, NOT_KEPT).into())))
+    })
 }

@@ -10,6 +10,7 @@ use raft_server_protocol::space::SpaceUse;
 
 use super::leases;
 use crate::access::{Grants, Users, log_change};
+use crate::apply::context::Context;
 use crate::apply::executor::{Executor, Returns};
 use crate::apply::store::Store;
 use crate::error::CallError;
@@ -126,7 +127,7 @@ fn apply_revision(store: &mut Store, revision: i64, events: &[Event]) -> Result<
         let text = format!("revision {revision} of the source cannot follow revision {newest}");
         return Err(Error::new(Code::FailedPrecondition, text).into());
     }
-    Executor::run(store, &RULES, |executor| {
+    Executor::run(store, Context::of(&RULES).budget(), |executor| {
         executor.begin_txn();
         events.iter().try_for_each(|event| apply_event(executor, event))
     })

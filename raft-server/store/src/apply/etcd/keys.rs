@@ -17,6 +17,9 @@ use crate::etcd_types::{Error, LeaseId, header_at, key_range};
 pub(super) fn put(executor: &mut Executor<'_>, put: &PutRequest) -> Result<PutResponse, CallError> {
     check_lease(executor.store, put)?;
     let (value, lease) = value_and_lease(executor.store, put)?;
+    if put.ignore_value {
+        executor.budget.charge_copies(&value)?;
+    }
     let prev_kv = executor.put(&put.key, value, lease, returns(put.prev_kv))?;
     Ok(PutResponse { header: header_at(executor.revision()), prev_kv })
 }

@@ -11,6 +11,7 @@ use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::{Expire, Lease};
 use crate::etcd_types::{Code, Error, LeaseId};
+use crate::format::memory_bounds::MemoryBounds;
 use crate::format::record_keys;
 use crate::format::record_keys::LEASE;
 use crate::storage::Before;
@@ -19,6 +20,21 @@ use crate::storage::Before;
 /// commands are applied in between. A part of the rules of version 3.
 const STEP_KEYS: usize = 10_000;
 const STEP_BYTES: u64 = 16 << 20;
+/// The copies of such a key in the records, the indexes and the write buffers. A part of the rules of version 6.
+const KEY_COPIES: u64 = 16;
+
+/// The keys that one command deletes at most, and their length together.
+#[derive(Clone, Copy)]
+struct Step {
+    keys_max: usize,
+    bytes_max: u64,
+}
+
+impl Step {
+    fn of(keys_max: usize, bounds: MemoryBounds) -> Self {
+        Self { keys_max, bytes_max: (bounds.work_bytes_max / KEY_COPIES).clamp(1, STEP_BYTES) }
+    }
+}
 
 pub(super) fn grant(store: &mut Store, lease: Lease, at: LogIndex) -> Result<(), Error> {
     if lease.id == 0 {
@@ -32,11 +48,16 @@ pub(super) fn grant(store: &mut Store, lease: Lease, at: LogIndex) -> Result<(),
 }
 
 /// Returns the index of its grant if it has keys left.
-pub(super) fn revoke(store: &mut Store, id: i64) -> Result<Option<u64>, CallError> {
+pub(super) fn revoke(
+    store: &mut Store,
+    id: i64,
+    bounds: MemoryBounds,
+) -> Result<Option<u64>, CallError> {
+    let step = Step::of(STEP_KEYS, bounds);
     let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
     store.write_for_reads()?;
-    let (keys, granted_at) = (next_keys(store, &lease, STEP_KEYS)?, lease.granted_at);
-    Ok((!end(store, lease, keys, STEP_KEYS)?).then_some(granted_at))
+    let (keys, granted_at) = (next_keys(store, &lease, step)?, lease.granted_at);
+    Ok((!end(store, lease, keys, step)?).then_some(granted_at))
 }
 
 /// Ends a lease in one revision, as etcd does.
@@ -44,28 +65,33 @@ pub(super) fn revoke_at_once(store: &mut Store, id: i64) -> Result<(), CallError
     let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
     store.write_for_reads()?;
     let keys = store.database.attached_keys(id, &[], usize::MAX, u64::MAX)?;
-    if end(store, lease, keys, usize::MAX)? {
+    if end(store, lease, keys, Step::of(usize::MAX, MemoryBounds::NONE))? {
         return Ok(());
     }
     Err(Error::new(Code::ResourceExhausted, "the keys of the lease do not fit one revision").into())
 }
 
 /// Ends the first of these leases, as far as one step reaches.
-pub(super) fn expire(store: &mut Store, expire: &Expire) -> Result<(), ReadError> {
+pub(super) fn expire(
+    store: &mut Store,
+    expire: &Expire,
+    bounds: MemoryBounds,
+) -> Result<(), ReadError> {
     let keys_max = expire.keys_max.map_or(STEP_KEYS, |keys| STEP_KEYS.min(keys as usize));
+    let step = Step::of(keys_max, bounds);
     store.write_for_reads()?;
     let (mut deleted, mut bytes) = (0, 0);
     for granted_at in &expire.granted_at {
         let Some(lease) = store.database.tables().leases.granted_at(*granted_at).cloned() else {
             continue;
         };
-        let keys = next_keys(store, &lease, keys_max)?;
+        let keys = next_keys(store, &lease, step)?;
         bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();
-        if deleted > 0 && (deleted + keys.len() > keys_max || bytes > STEP_BYTES) {
+        if deleted > 0 && (deleted + keys.len() > keys_max || bytes > step.bytes_max) {
             break;
         }
         deleted += keys.len();
-        if !end(store, lease, keys, keys_max)? {
+        if !end(store, lease, keys, step)? {
             break;
         }
     }
@@ -113,9 +139,9 @@ fn add_leases(txn: &TxnRequest, leases: &mut Vec<i64>) {
 }
 
 /// The keys of the next step, and one more if there is one.
-fn next_keys(store: &Store, lease: &Lease, keys_max: usize) -> Result<Vec<Bytes>, ReadError> {
+fn next_keys(store: &Store, lease: &Lease, step: Step) -> Result<Vec<Bytes>, ReadError> {
     let from = lease.ending_from.as_deref().unwrap_or_default();
-    store.database.attached_keys(lease.id, from, keys_max + 1, STEP_BYTES)
+    store.database.attached_keys(lease.id, from, step.keys_max + 1, step.bytes_max)
 }
 
 /// Deletes the keys of one step at one revision. Returns whether the lease has ended.
@@ -123,12 +149,12 @@ fn end(
     store: &mut Store,
     lease: Lease,
     mut keys: Vec<Bytes>,
-    keys_max: usize,
+    Step { keys_max, bytes_max }: Step,
 ) -> Result<bool, ReadError> {
     // The size of the keys bounds a step too.
     let mut bytes = 0;
     let fits = |key: &&Bytes| {
-        let fitted = bytes < STEP_BYTES;
+        let fitted = bytes < bytes_max;
         bytes += key.len() as u64;
         fitted
     };

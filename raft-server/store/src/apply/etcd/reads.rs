@@ -9,7 +9,7 @@ use raft_server_protocol::commands::{Revision, Rules, StoreRefusal};
 use crate::access::Grants;
 use crate::apply::changes::Attached;
 use crate::apply::executor::{Condition, Operand};
-use crate::error::{CallError, ReadError};
+use crate::error::CallError;
 use crate::etcd_types::etcd::compare::{self, CompareResult, CompareTarget};
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::response_op::Response;
@@ -18,6 +18,7 @@ use crate::etcd_types::etcd::{
 };
 use crate::etcd_types::{Error, Interval, header_at, key_range, revision_of};
 use crate::format::layout::State;
+use crate::format::memory_bounds::{MemoryBounds, RETURNED_KEY_BYTES};
 use crate::read::budget::Budget;
 use crate::read::reader;
 use crate::read::reader::KvReader;
@@ -82,26 +83,42 @@ impl<'a> Path<'a> {
     }
 }
 
-/// Reads a range whose revision is checked. `newest` is the revision of its header.
+/// Reads a range whose revision is checked. `newest` is the revision of its header. Keys that the budget does not keep are
+/// counted in the same way, and left out.
 pub(super) fn range(
     view: &View<'_>,
     request: &RangeRequest,
     newest: Revision,
     budget: &mut Budget,
 ) -> Result<RangeResponse, CallError> {
-    let mut selection = Selection::new(request, usize::MAX);
+    let is_sorted = request.is_sorted();
+    let kept_bytes_max = if is_sorted { u64::MAX } else { budget.kept_bytes_left() };
+    let mut selection =
+        Selection::new(request, usize::try_from(kept_bytes_max).unwrap_or(usize::MAX));
     let bytes_max = budget.rules().output_bytes_max;
     let keys = key_range(&request.key, &request.range_end);
-    view.for_each(&keys, revision_of(request.revision), budget, |key, version, _| {
+    view.for_each(&keys, revision_of(request.revision), budget, |key, version, budget| {
         selection.add(key, version, view.values())?;
-        if selection.kept_bytes() as u64 > bytes_max {
+        let bytes = selection.selected_bytes() as u64;
+        if bytes > bytes_max {
             return Err(StoreRefusal::TooLarge { bytes_max }.into());
+        }
+        if is_sorted {
+            budget.check_work(bytes)?;
+        } else {
+            budget.check_output(bytes)?;
         }
         Ok(ControlFlow::Continue(()))
     })?;
     let selected = selection.finish();
-    let kvs: Vec<_> = selected.keys.into_iter().map(|selected| selected.kv).collect();
+    let mut kvs: Vec<_> = selected.keys.into_iter().map(|selected| selected.kv).collect();
     kvs.iter().try_for_each(|kv| budget.charge_output(&kv.key, kv.value.len()))?;
+    if let Some(tail) = selected.tail {
+        budget.charge_outputs(tail.keys as u64, tail.content_bytes as u64)?;
+    }
+    if !budget.keeps_output() {
+        kvs = Vec::new();
+    }
     let count = i64::try_from(selected.count).unwrap_or(i64::MAX);
     Ok(RangeResponse { header: header_at(newest), kvs, more: selected.more, count })
 }
@@ -137,12 +154,16 @@ fn condition(compare: &Compare) -> Condition<'_> {
 }
 
 impl KvReader {
-    /// Executes a transaction that has only ranges. May wait for the disk.
-    pub fn read_only_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, CallError> {
+    /// Executes a transaction that has only ranges, or refuses it beyond these bounds. May wait for the disk.
+    pub fn read_only_txn(
+        &self,
+        txn: &TxnRequest,
+        bounds: MemoryBounds,
+    ) -> Result<TxnResponse, CallError> {
         let database = self.database();
         let (snapshot, state, _hold) = database.held_snapshot()?;
         let view = reader::view(&database, Some(&snapshot), state.compact_revision);
-        let (mut budget, mut responses) = (Budget::new(&Rules::V3), Vec::new());
+        let (mut budget, mut responses) = (Budget::new(&Rules::V3, bounds), Vec::new());
         let path = Path::of(&view, txn, &mut budget)?;
         path.check_revisions(&state)?;
         for step in &path.steps {
@@ -155,9 +176,15 @@ impl KvReader {
         Ok(TxnResponse { header, succeeded: path.succeeded, responses })
     }
 
-    /// The keys of a lease, ascending. May wait for the disk.
-    pub fn attached_keys(&self, lease: i64) -> Result<Vec<Bytes>, ReadError> {
-        self.database().attached_keys(lease, &[], usize::MAX, u64::MAX)
+    /// The keys of a lease, ascending, unless they exceed the bound on an output. May wait for the disk.
+    pub fn attached_keys(&self, lease: i64) -> Result<Vec<Bytes>, CallError> {
+        let bytes_max = self.memory_bounds().output_bytes_max;
+        let keys_max = usize::try_from(bytes_max / RETURNED_KEY_BYTES + 1).unwrap_or(usize::MAX);
+        let keys = self.database().attached_keys(lease, &[], keys_max, bytes_max)?;
+        if keys.iter().map(|key| RETURNED_KEY_BYTES + key.len() as u64).sum::<u64>() > bytes_max {
+            return Err(StoreRefusal::TooLarge { bytes_max }.into());
+        }
+        Ok(keys)
     }
 
     /// Checks that a client may write all keys of a lease. May wait for the disk.

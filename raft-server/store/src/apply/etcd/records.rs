@@ -13,7 +13,7 @@ use crate::etcd_types::Error;
 use crate::etcd_types::etcd::alarm_request::AlarmAction;
 use crate::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
 use crate::etcd_types::store::auth_change::Change;
-use crate::etcd_types::store::{Login, Member, Status};
+use crate::etcd_types::store::{Login, Member, MemberMemory, Status};
 use crate::format::record_keys;
 use crate::format::record_keys::{MEMBER, ROLE, STATUS, USER};
 use crate::maintenance::counter::CHANGES_PER_TALLY;
@@ -33,6 +33,13 @@ impl Store {
     pub(crate) fn retain(&mut self, retention: Option<Retention>) {
         let mut tables = self.database.tables_mut();
         tables.retention = retention;
+        self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
+    }
+
+    /// Records the bound of a member.
+    pub(crate) fn announce(&mut self, MemberMemory { node, work_bytes_max }: MemberMemory) {
+        let mut tables = self.database.tables_mut();
+        tables.work_bytes_max.insert(node, work_bytes_max);
         self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
     }
 

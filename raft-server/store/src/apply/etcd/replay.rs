@@ -7,6 +7,7 @@ use raft_server_protocol::commands::Rules;
 use super::command::apply_op;
 use super::leases;
 use crate::access::Grants;
+use crate::apply::context::Context;
 use crate::apply::store::Store;
 use crate::error::CallError;
 use crate::etcd_types::etcd::TxnRequest;
@@ -47,7 +48,9 @@ pub(crate) fn replay(
         if let Op::Revoke(revoke) = &op {
             leases::revoke_at_once(store, revoke.id)
         } else {
-            apply_op(store, id, op, &Grants::of_user(None), &RULES).map(drop)
+            // Nobody reads the output.
+            let context = Context { kept_bytes_max: 0, ..Context::of(&RULES) };
+            apply_op(store, id, op, &Grants::of_user(None), context).map(drop)
         }
     });
     match applied {
