@@ -50,6 +50,7 @@ pub struct GroupHostBuilder {
     transport: Option<StartTransport>,
     simulation: Option<Simulation>,
     shared_flush: Option<Flush>,
+    pub(crate) operating: Operating,
 }
 
 impl GroupHost {
@@ -80,6 +81,7 @@ impl GroupHost {
             transport: None,
             simulation: None,
             shared_flush: None,
+            operating: Operating::default(),
         }
     }
 }
@@ -308,10 +310,7 @@ impl GroupHostBuilder {
             started: tokio::time::Instant::now(),
             confirmed: Mutex::default(),
             recoveries: Arc::default(),
-            operating: Operating {
-                collects_removed: self.collects_removed,
-                ..Operating::default()
-            },
+            operating: Operating { collects_removed: self.collects_removed, ..self.operating },
             shutdown: tokio::sync::Notify::new(),
             stopped: tokio::sync::watch::Sender::new(None),
         }

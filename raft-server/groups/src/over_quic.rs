@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_server_node::hosted::QuicParts;
 use raft_server_node::{BoxError, QuicOptions, Volume};
 use raft_storage::{FileLogStore, FileSnapshotStores};
-use raft_transport_quic::tls::TlsFiles;
+use raft_transport_quic::tls::{SharedLists, TlsFiles};
 
 use crate::builder::GroupHostBuilder;
 use crate::host::GroupHost;
@@ -56,6 +56,7 @@ impl GroupHost {
         let path = directory.join("snapshots");
         let snapshots = FileSnapshotStores::open(&path, identity)?;
         let mut builder = Self::builder(identity).store(store).snapshots(snapshots);
+        builder.operating.shared_lists = quic.shared_lists.clone();
 
         let sample = Arc::new(AtomicU64::new(free_bytes(&path)));
         let watched = Arc::downgrade(&sample);
@@ -70,6 +71,12 @@ impl GroupHost {
             tokio::spawn(watch_space(path, watched));
             quic.start(inbox)
         }))
+    }
+
+    /// The revocation lists that the transport of [`over_quic_with`](Self::over_quic_with) shares with further ports.
+    #[must_use]
+    pub fn shared_lists(&self) -> SharedLists {
+        self.parts().operating.shared_lists.clone()
     }
 }
 

@@ -74,6 +74,9 @@ pub(crate) struct Operating {
     /// Held while the groups are asked whether the host may be stopped.
     pub(crate) stop_question: tokio::sync::Mutex<()>,
     pub(crate) collects_removed: bool,
+    /// The revocation lists of the transport and of the port for operators.
+    #[cfg(feature = "quic")]
+    pub(crate) shared_lists: raft_transport_quic::tls::SharedLists,
 }
 
 impl Parts {

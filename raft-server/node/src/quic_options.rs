@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_core::ports::Inbox;
 use raft_storage::FileLogOptions;
-use raft_transport_quic::tls::{TlsFiles, TlsLoader};
+use raft_transport_quic::tls::{LoadOptions, SharedLists, TlsFiles, TlsLoader};
 use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
 
 use crate::error::BoxError;
@@ -47,7 +47,8 @@ impl QuicOptions {
         self
     }
 
-    /// A file of certificate revocation lists. It is loaded again when it changes. The default is none.
+    /// A file of certificate revocation lists. It is loaded again when it changes. The lists of a host apply at its port for
+    /// operators too. The default is none.
     #[must_use]
     pub fn revocation_lists(mut self, file: impl Into<PathBuf>) -> Self {
         self.revocation_lists = Some(file.into());
@@ -90,6 +91,8 @@ pub struct QuicParts {
     pub reserve_bytes: u64,
     /// For the snapshots.
     pub snapshot_bytes_per_second_max: Option<NonZeroU64>,
+    /// For the other ports of the process.
+    pub shared_lists: SharedLists,
     loader: TlsLoader,
     transport: Vec<AdjustTransport>,
 }
@@ -106,7 +109,10 @@ impl QuicParts {
         options: QuicOptions,
     ) -> Result<Self, BoxError> {
         let QuicOptions { log, snapshot_bytes_per_second_max, transport, .. } = options;
-        let loader = TlsLoader::load(tls.clone(), options.revocation_lists)?;
+        let mut loading = LoadOptions::default();
+        loading.revocation_lists = options.revocation_lists;
+        let shared_lists = loading.shared_lists.clone();
+        let loader = TlsLoader::load_with(tls.clone(), loading)?;
         let (certificate, holder) = (tls.certificate.display(), loader.identity().identity());
         let not_a_node = || format!("{certificate} is the certificate of {holder}, not of a node");
         let (cluster, node) = (holder.cluster(), holder.node().ok_or_else(not_a_node)?);
@@ -114,7 +120,15 @@ impl QuicParts {
         config.network = config.network.with_tcp_fallback(TcpFallback::On);
         let fitting = || Volume::of(directory).map_or(0, |volume| volume.reserve_bytes());
         let reserve_bytes = options.reserve_bytes.unwrap_or_else(fitting);
-        Ok(Self { config, log, reserve_bytes, snapshot_bytes_per_second_max, loader, transport })
+        Ok(Self {
+            config,
+            log,
+            reserve_bytes,
+            snapshot_bytes_per_second_max,
+            shared_lists,
+            loader,
+            transport,
+        })
     }
 
     /// Starts the transport, and renews its certificate for as long as it exists.

@@ -17,7 +17,7 @@ use raft_transport_quic::tls::TlsFiles;
 
 use crate::config_args::ConfigArgs;
 use crate::product::Product;
-use crate::{check_files, check_network};
+use crate::{check_access, check_files, check_network};
 
 /// The configuration of this machine, or the files of several.
 #[derive(Args, Debug)]
@@ -94,6 +94,9 @@ fn check_node<P: Product>(
     }
     if let Some(limits) = product.lower_limits(&config) {
         lines(format_args!("note: {limits}"));
+    }
+    for note in check_access::notes(&config) {
+        lines(format_args!("note: {note}"));
     }
     server::check_data(&config, product.storage())?;
     for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {

@@ -5,6 +5,7 @@
 
 mod cert;
 mod check;
+mod check_access;
 mod check_files;
 mod check_network;
 mod client_file;

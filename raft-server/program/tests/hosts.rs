@@ -3,6 +3,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,10 +12,10 @@ use clap::Parser;
 use futures_util::future::{join_all, try_join_all};
 use raft_core::ports::PeerAddress;
 use raft_core::{ClusterId, GroupId, Membership, NodeId};
-use raft_server_client::{Client, ClientConfig, TlsIdentity};
+use raft_server_client::{Client, ClientConfig, Error, TlsIdentity};
 use raft_server_groups::{GroupHost, Start};
 use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
-use raft_server_node::{CapturedState, NewCluster};
+use raft_server_node::{CapturedState, NewCluster, QuicOptions};
 use raft_server_operations::{HostPorts, OpenHostPorts};
 use raft_server_port::{Port, PortConfig};
 use raft_server_program::HostOperations;
@@ -22,6 +23,8 @@ use raft_server_protocol::certificates::{node_files, write_cluster};
 use raft_server_protocol::roles::Role;
 use raft_storage::{MemLogStore, MemSnapshotStores, new_identity};
 use raft_transport_mem::Hub;
+use raft_transport_quic::tls::issuer::{Issued, Template, revocation_list};
+use raft_transport_quic::tls::{PeerIdentity, TlsFiles};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, interval};
@@ -151,6 +154,18 @@ impl Site {
     async fn page_with(&self, path: &str, part: &str) -> String {
         until(async || self.get_as("localhost", path).await, |page| page.contains(part)).await
     }
+}
+
+/// Writes the files of `node/ID` or `client/NAME`.
+fn issue(directory: &Path, authority: &Issued, holder: &str, serial: u64) -> TlsFiles {
+    let identity: PeerIdentity = format!("raft://{CLUSTER}/{holder}").parse().unwrap();
+    let issued = Template::holder(holder, &identity).serial(serial).signed_by(authority).unwrap();
+    let path = |ending| directory.join(format!("{}.{ending}", holder.replace('/', "-")));
+    let files = TlsFiles { ca: path("ca"), certificate: path("pem"), key: path("key") };
+    std::fs::write(&files.ca, authority.pem()).unwrap();
+    std::fs::write(&files.certificate, issued.pem()).unwrap();
+    std::fs::write(&files.key, issued.key_pem()).unwrap();
+    files
 }
 
 async fn until<T: std::fmt::Debug>(get: impl AsyncFn() -> T, holds: impl Fn(&T) -> bool) -> T {
@@ -320,4 +335,34 @@ async fn host_may_be_stopped_only_if_none_of_its_groups_needs_it() {
         until(async || site.exit(GUEST, line).await, |it| *it == expected).await.unwrap();
     }
     site.page_with("/v1/may-stop", r#""answer":"no","reason":"in group 3"#).await;
+}
+
+#[tokio::test]
+async fn revocation_list_of_the_transport_applies_at_the_port() {
+    let directory = tempfile::tempdir().unwrap();
+    let authority = Template::cluster_authority("hosts").self_signed().unwrap();
+    let tls = issue(directory.path(), &authority, "node/1", 1);
+    let lists = directory.path().join("revoked.der");
+    let revoke = |serial| {
+        let list = revocation_list(serial, &[serial]).signed_by(&authority).unwrap();
+        std::fs::write(&lists, list.der()).unwrap();
+    };
+    revoke(2);
+    let options = QuicOptions::default().revocation_lists(&lists);
+    let host = GroupHost::over_quic_with(&directory.path().join("data"), &tls, ANY_PORT, options);
+    let host = host.unwrap().start().await.unwrap();
+    let ports = HostPorts::new(&tls, ANY_PORT).open(&host).await.unwrap();
+    let endpoint = ports.address().to_string();
+    let [revoked, later] = [2, 3].map(|serial| {
+        let files = issue(directory.path(), &authority, "client/admin", serial);
+        let config = ClientConfig::new(vec![endpoint.clone()], TlsIdentity::load(&files).unwrap());
+        Client::new(config).unwrap()
+    });
+    let is_revoked = |it: &Result<String, Error>| {
+        it.as_ref().is_err_and(|error| error.to_string().contains("is revoked"))
+    };
+    until(async || later.overview(&endpoint).await, Result::is_ok).await.unwrap();
+    until(async || revoked.overview(&endpoint).await, is_revoked).await.unwrap_err();
+    revoke(3);
+    until(async || later.overview(&endpoint).await, is_revoked).await.unwrap_err();
 }

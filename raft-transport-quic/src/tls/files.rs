@@ -8,6 +8,7 @@ use super::crypto::Crypto;
 use super::error::TlsError;
 use super::identity::PeerIdentity;
 use super::pem_text::read_pem;
+use super::shared_lists::SharedLists;
 
 /// The paths of the three PEM files.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +54,7 @@ impl TlsFiles {
 pub(super) struct Sources {
     pub(super) files: TlsFiles,
     pub(super) revocation_lists: Option<PathBuf>,
+    pub(super) shared_lists: SharedLists,
     pub(super) client_ca: Option<PathBuf>,
     /// The holder of a certificate that names none. Without it, such a certificate is refused.
     pub(super) holder: Option<PeerIdentity>,
@@ -68,16 +70,18 @@ pub(super) struct Contents {
     pub(super) certificate: Vec<u8>,
     pub(super) key: Vec<u8>,
     pub(super) revocation_lists: Option<Vec<u8>>,
+    pub(super) shared_lists: Vec<(PathBuf, Vec<u8>)>,
     pub(super) client_ca: Option<Vec<u8>>,
     pub(super) dialling: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Sources {
     /// The three files alone.
-    pub(super) const fn of(files: TlsFiles) -> Self {
+    pub(super) fn of(files: TlsFiles) -> Self {
         Self {
             files,
             revocation_lists: None,
+            shared_lists: SharedLists::default(),
             client_ca: None,
             holder: None,
             crypto: Crypto(None),
@@ -105,6 +109,7 @@ impl Sources {
             certificate: read("the certificate", certificate)?,
             key: read("the private key", key)?,
             revocation_lists: lists.map(read_lists).transpose()?,
+            shared_lists: read_each_list(&self.shared_lists.other_than(lists))?,
             client_ca: client_ca.map(|path| read("the CA file for clients", path)).transpose()?,
         })
     }
@@ -118,6 +123,10 @@ pub(super) fn is_der_list(bytes: &[u8]) -> bool {
 pub(super) fn read_lists(path: &Path) -> Result<Vec<u8>, TlsError> {
     let der = std::fs::read(path).ok().filter(|bytes| is_der_list(bytes));
     der.map_or_else(|| read("the revocation lists", path), Ok)
+}
+
+pub(super) fn read_each_list(paths: &[PathBuf]) -> Result<Vec<(PathBuf, Vec<u8>)>, TlsError> {
+    paths.iter().map(|path| Ok((path.clone(), read_lists(path)?))).collect()
 }
 
 pub(super) fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {

@@ -22,6 +22,7 @@ impl TlsIdentity {
             certificate: certificate.into(),
             key: key.into(),
             revocation_lists: None,
+            shared_lists: Vec::new(),
             client_ca: None,
             dialling: None,
         };

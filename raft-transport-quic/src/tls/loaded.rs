@@ -104,7 +104,8 @@ impl Loaded {
         let file = sources.revocation_lists.as_ref().zip(contents.revocation_lists.as_ref());
         let lists =
             file.map(|(path, file)| RevocationLists::with(path, file, &authorities, chain, crypto));
-        let lists = lists.transpose()?.unwrap_or_default();
+        let mut lists = lists.transpose()?.unwrap_or_default();
+        lists.add_shared(&contents.shared_lists, &authorities, chain, crypto)?;
         let intermediates = chain[1..].iter().chain(&dialling.key.cert[1..]);
         let ends = authorities.iter().chain(intermediates).filter_map(self::not_after);
         let authority_not_after = ends.min().unwrap_or(not_after);

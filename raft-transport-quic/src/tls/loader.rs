@@ -10,6 +10,7 @@ use super::files::{Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::own::TlsIdentity;
 use super::second_library::SecondLibrary;
+use super::shared_lists::SharedLists;
 
 /// Loads a certificate, and loads it again when its files change.
 ///
@@ -27,6 +28,8 @@ pub struct TlsLoader {
 pub struct LoadOptions {
     /// The file of the certificate revocation lists.
     pub revocation_lists: Option<PathBuf>,
+    /// The lists of the other ports of the process. They apply too, and `revocation_lists` is added to them.
+    pub shared_lists: SharedLists,
     /// As for [`TlsLoader::load_with_client_ca`].
     pub client_ca: Option<PathBuf>,
     /// As for [`TlsLoader::load_as`].
@@ -44,13 +47,24 @@ impl TlsLoader {
     /// # Errors
     /// As [`TlsIdentity::load`], and when the two certificates name different holders.
     pub fn load_with(files: TlsFiles, options: LoadOptions) -> Result<Self, TlsError> {
-        let LoadOptions { revocation_lists, client_ca, holder, second_library, dialling } = options;
+        let LoadOptions {
+            revocation_lists,
+            shared_lists,
+            client_ca,
+            holder,
+            second_library,
+            dialling,
+        } = options;
         let crypto = Crypto(second_library.filter(|_| holder.is_some() && client_ca.is_none()));
-        let sources = Sources { files, revocation_lists, client_ca, holder, crypto, dialling };
+        let sources =
+            Sources { files, revocation_lists, shared_lists, client_ca, holder, crypto, dialling };
         let found = sources.read();
         let changes = Changes::since(&found);
         let identity = TlsIdentity::new(&sources, &found?)?;
         identity.log_warnings(&sources);
+        if let Some(file) = &sources.revocation_lists {
+            sources.shared_lists.add(file.clone());
+        }
         Ok(Self { sources, identity, changes })
     }
 
@@ -107,8 +121,9 @@ impl TlsLoader {
         client_ca: Option<PathBuf>,
         second: &'static dyn SecondLibrary,
     ) -> Result<Self, TlsError> {
-        let (holder, second_library, dialling) = (Some(holder), Some(second), None);
-        let options = LoadOptions { revocation_lists, client_ca, holder, second_library, dialling };
+        let (holder, second_library) = (Some(holder), Some(second));
+        let options =
+            LoadOptions { revocation_lists, client_ca, holder, second_library, ..<_>::default() };
         Self::load_with(files, options)
     }
 

@@ -44,6 +44,7 @@ mod revocation_list;
 #[cfg(test)]
 mod revocation_tests;
 mod second_library;
+mod shared_lists;
 mod signed;
 mod tcp;
 mod tcp_client;
@@ -72,6 +73,7 @@ pub use protocol::Protocol;
 pub use renewed_clients::chain_not_after;
 pub use revocation::RevocationLists;
 pub use second_library::{PathFinder, SecondLibrary};
+pub use shared_lists::SharedLists;
 pub use tcp::{ClientCertificates, TcpCertificate, tcp_server_config};
 pub use tcp_client::tcp_client_config;
 pub use tcp_files::{TcpFiles, common_name};

@@ -57,6 +57,7 @@ impl TlsIdentity {
             certificate: plain(certificate),
             key: plain(key),
             revocation_lists: None,
+            shared_lists: Vec::new(),
             client_ca: None,
             dialling: None,
         };

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::iter::once;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustls::Error;
 use rustls::pki_types::CertificateDer;
@@ -29,6 +29,8 @@ const SIGNATURES_MAX: usize = 100;
 pub struct RevocationLists {
     /// Those that no other list replaces.
     lists: Vec<List>,
+    /// Those of other ports. Their own loaders warn about them.
+    shared: Vec<Self>,
     trusted: Vec<Signed>,
     warnings: Vec<String>,
     crypto: Crypto,
@@ -84,15 +86,37 @@ impl RevocationLists {
         let counts: Vec<_> =
             all.iter().map(|list| !all.iter().any(|it| it.replaces(list))).collect();
         let lists = all.into_iter().zip(counts).filter_map(|(list, counts)| counts.then_some(list));
-        let checked = Self { lists: lists.collect(), trusted, warnings: Vec::new(), crypto };
+        let checked = Self { lists: lists.collect(), trusted, crypto, ..Self::default() };
         warnings.extend(checked.authority_warnings());
         let warnings = warnings.iter().map(|text| format!("{}: {text}", path.display())).collect();
         Ok(Self { warnings, ..checked })
     }
 
+    /// Checks the files of other ports in the same way, and obeys them too.
+    pub(super) fn add_shared(
+        &mut self,
+        files: &[(PathBuf, Vec<u8>)],
+        trusted: &[CertificateDer<'_>],
+        own: &[CertificateDer<'_>],
+        crypto: Crypto,
+    ) -> Result<(), TlsError> {
+        for (path, file) in files {
+            self.shared.push(Self::with(path, file, trusted, own, crypto)?);
+        }
+        Ok(())
+    }
+
     /// Why the holder of a certificate is refused, if it is revoked. Nothing else of the chain is verified.
     #[must_use]
     pub fn refusal(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Option<String> {
+        once(self).chain(&self.shared).find_map(|it| it.own_refusal(certificate, intermediates))
+    }
+
+    fn own_refusal(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],

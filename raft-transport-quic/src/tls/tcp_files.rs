@@ -14,7 +14,7 @@ use super::crypto::{Crypto, provider};
 use super::current::Verifies;
 use super::error::TlsError;
 use super::etcd_trust::EtcdTrust;
-use super::files::{TlsFiles, read, read_lists};
+use super::files::{TlsFiles, read, read_each_list, read_lists};
 use super::holder::Holder;
 use super::loaded::{certificates, certified_key, check_dates, check_names, not_after, trusted};
 use super::revocation::RevocationLists;
@@ -32,6 +32,8 @@ pub struct TcpFiles {
     pub ca: Option<PathBuf>,
     /// Their revocation lists (PEM), or one list in DER.
     pub revocation_lists: Option<PathBuf>,
+    /// The files of the revocation lists of the process's other ports. They apply too.
+    pub shared_lists: Vec<PathBuf>,
     /// If there are any, the certificate of a client must be valid for one of these host names or IP addresses.
     pub client_hosts: Vec<String>,
 }
@@ -42,6 +44,7 @@ pub(super) struct TcpContents {
     key: Vec<u8>,
     ca: Option<Vec<u8>>,
     revocation_lists: Option<Vec<u8>>,
+    shared_lists: Vec<(PathBuf, Vec<u8>)>,
 }
 
 /// The content of the files, checked.
@@ -61,7 +64,14 @@ impl TcpFiles {
     /// A server that asks no client for a certificate.
     #[must_use]
     pub const fn new(certificate: PathBuf, key: PathBuf) -> Self {
-        Self { certificate, key, ca: None, revocation_lists: None, client_hosts: Vec::new() }
+        Self {
+            certificate,
+            key,
+            ca: None,
+            revocation_lists: None,
+            shared_lists: Vec::new(),
+            client_hosts: Vec::new(),
+        }
     }
 
     /// As [`TlsFiles::key_warning`].
@@ -76,6 +86,7 @@ impl TcpFiles {
             key: read("the private key", &self.key)?,
             ca: self.ca.as_deref().map(|path| read("the CA file for clients", path)).transpose()?,
             revocation_lists: self.revocation_lists.as_deref().map(read_lists).transpose()?,
+            shared_lists: read_each_list(&self.shared_lists)?,
         })
     }
 
@@ -107,6 +118,7 @@ impl TcpLoaded {
                 let own = &certified_key.cert;
                 lists = RevocationLists::with(list_path, file, &authorities, own, crypto)?;
             }
+            lists.add_shared(&contents.shared_lists, &authorities, &certified_key.cert, crypto)?;
             let trust =
                 EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref(), crypto);
             verifier = Some((ClientVerifier::new(roots, provider())?, trust));

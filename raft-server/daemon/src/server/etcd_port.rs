@@ -3,9 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use raft_server_operations::certificates::{
-    Certificate, Lists, PortCertificate, TrustFiles, identity, renewal,
-};
+use raft_server_operations::certificates::{PortCertificate, TrustFiles, identity, renewal};
 use raft_server_operations::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
 use raft_server_operations::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
 use raft_server_operations::process::exit::{Exit, Failure};
@@ -34,7 +32,7 @@ impl EtcdFiles {
         let tokens = load_tokens(config)?.map(Arc::new);
         let Some(files) = own_files(config) else { return Ok(Self { certificate: None, tokens }) };
         let (loader, certificate) = PortLoader::start(files).map_err(|it| unusable(&it))?;
-        for warning in files.key_warning().into_iter().chain(unused_lists(config, files)) {
+        if let Some(warning) = files.key_warning() {
             tracing::warn!(target: TARGET, "{warning}");
         }
         let (ca, lists) = (files.ca.clone().unwrap_or_default(), files.revocation_lists.clone());
@@ -60,7 +58,7 @@ pub fn check_certificate(config: &Config) -> Result<Vec<String>, Failure> {
     let Some(files) = own_files(config) else { return Ok(Vec::new()) };
     let certificate = port_certificate::load(files).map_err(|it| unusable(&it))?.certificate();
     let expiry = certificate.expiry_warning(SystemTime::now());
-    let found = [files.key_warning(), expiry, unused_lists(config, files)].into_iter().flatten();
+    let found = [files.key_warning(), expiry].into_iter().flatten();
     Ok(found.chain(certificate.revocation_warnings()).collect())
 }
 
@@ -124,19 +122,6 @@ fn bind(port: &EtcdPort, listener: &EtcdListener) -> Result<Socket, Failure> {
 
 fn own_files(config: &Config) -> Option<&TcpFiles> {
     config.etcd.as_ref()?.files.as_ref()
-}
-
-/// A warning if the node has the list of an authority that the port trusts without any list.
-fn unused_lists(config: &Config, files: &TcpFiles) -> Option<String> {
-    let path = config.revocation_lists.as_ref().filter(|_| files.revocation_lists.is_none())?;
-    let (lists, trusted) =
-        (Lists::read(path).ok()?, Certificate::read_all(files.ca.as_ref()?).ok()?);
-    trusted.iter().any(|authority| lists.of(authority).is_some()).then(|| {
-        format!(
-            "{} does not count at the port for clients of etcd, which trusts the same authority: set etcd_tls_crl",
-            path.display()
-        )
-    })
 }
 
 fn unusable(error: &TlsError) -> Failure {

@@ -67,6 +67,9 @@ pub fn read(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
     let path = files.certificate.display().to_string();
     let mut options = LoadOptions::default();
     options.revocation_lists.clone_from(&config.revocation_lists);
+    if let Some(lists) = config.lists_of_etcd_port() {
+        options.shared_lists.add(lists.clone());
+    }
     options.client_ca.clone_from(&config.client_ca);
     options.dialling.clone_from(&config.dialling_files);
     let loader = if config.peer_rules == PeerRules::Uri {

@@ -145,6 +145,13 @@ impl Config {
             .collect()
     }
 
+    /// The revocation lists of the port for clients of etcd, if they apply at the other ports beside `revocation_lists`.
+    pub fn lists_of_etcd_port(&self) -> Option<&PathBuf> {
+        let port = self.etcd.as_ref().filter(|port| port.shares_lists && !self.is_witness())?;
+        let lists = port.files.as_ref()?.revocation_lists.as_ref();
+        lists.filter(|lists| Some(*lists) != self.revocation_lists.as_ref())
+    }
+
     /// Whether this node is a witness.
     pub fn is_witness(&self) -> bool {
         self.witnesses.contains(&self.node.get())

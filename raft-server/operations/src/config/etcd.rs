@@ -47,6 +47,8 @@ pub struct EtcdPort {
     pub client_identity: ClientIdentity,
     /// Its certificate and its authorities, if they are not used as those of the node are.
     pub files: Option<TcpFiles>,
+    /// Whether the revocation lists in `files` apply at the node's other ports too, and the reverse.
+    pub(crate) shares_lists: bool,
     /// The TLS ciphers that the port accepts.
     pub ciphers: Ciphers,
     /// Whether passwords are accepted without TLS.

@@ -237,7 +237,7 @@ settings! {
         /// The private key for `tls_dial_certificate` (PEM).
         tls_dial_key: PathBuf, "RAFT_SERVER_TLS_DIAL_KEY", File, text("`tls_key`"), "together with `tls_dial_certificate`";
         /// The CAs' certificate revocation lists (PEM), or a single list in DER. If a CA has no list, none of its
-        /// certificates counts as revoked.
+        /// certificates counts as revoked. The lists apply at every port that trusts their CA.
         tls_crl: PathBuf, "RAFT_SERVER_TLS_CRL", File, text("no certificate is revoked"), "-";
         /// How nodes authenticate each other. Use the same value on every node. `uri`: a peer's certificate must have a
         /// `raft://` URI with the cluster id and the node id. `address`: as in etcd, the certificate must come from a
@@ -257,7 +257,7 @@ settings! {
     }
     "TLS for etcd clients" {
         /// The certificate chain that the etcd port presents to clients (PEM). If this is set, the etcd port uses only
-        /// the `etcd_tls_` files, and none of the node's `tls_` files.
+        /// the `etcd_tls_` files, and none of the node's `tls_` files except `tls_crl`.
         etcd_tls_certificate for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CERTIFICATE", File, text("`tls_certificate`"), "-";
         /// The private key for `etcd_tls_certificate` (PEM).
         etcd_tls_key for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_KEY", File, text("`tls_key`"), "-";
@@ -265,7 +265,8 @@ settings! {
         /// certificate.
         etcd_tls_ca for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CA", File,
             text("none if `etcd_tls_certificate` is set; otherwise `tls_client_ca` or `tls_ca`"), "-";
-        /// The revocation lists for the CAs in `etcd_tls_ca` (PEM), or a single list in DER.
+        /// The revocation lists for the CAs in `etcd_tls_ca` (PEM), or a single list in DER. These lists and the lists
+        /// in `tls_crl` apply at all ports, unless neither `peer_identity` nor `client_identity` is `uri`.
         etcd_tls_crl for KeyValue: PathBuf, "RAFT_SERVER_ETCD_TLS_CRL", File,
             text("none if `etcd_tls_certificate` is set; otherwise `tls_crl`"), "-";
         /// Which part of an etcd client's certificate names the client. `uri`: the `raft://` URI, which the certificate

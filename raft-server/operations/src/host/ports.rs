@@ -12,7 +12,7 @@ use raft_server_node::{BoxError, renew_certificates};
 use raft_server_port::{Port, PortConfig};
 use raft_server_protocol::roles::Role;
 use raft_transport_quic::TcpFallback;
-use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsLoader};
+use raft_transport_quic::tls::{LoadOptions, PeerIdentity, TlsFiles, TlsLoader};
 use tokio::task::JoinSet;
 
 use super::pages;
@@ -71,7 +71,8 @@ impl HostPorts {
         self
     }
 
-    /// A file of certificate revocation lists. It is loaded again when it changes. The default is none.
+    /// A file of certificate revocation lists, for a host with a transport of your own. It is loaded again when it changes. A
+    /// host of [`GroupHost::over_quic_with`] obeys this file and the file in its options, each at both ports.
     pub fn revocation_lists(mut self, file: impl Into<PathBuf>) -> Self {
         self.revocation_lists = Some(file.into());
         self
@@ -83,7 +84,10 @@ impl HostPorts {
     /// When the certificate cannot be used or is not that of this host, or a port cannot be bound.
     pub async fn open(self, host: &GroupHost) -> Result<OpenHostPorts, BoxError> {
         let Identity { cluster, node, .. } = host.identity_of(GroupId(0));
-        let loader = TlsLoader::load(self.tls.clone(), self.revocation_lists)?;
+        let mut loading = LoadOptions::default();
+        loading.revocation_lists = self.revocation_lists;
+        loading.shared_lists = host.shared_lists();
+        let loader = TlsLoader::load_with(self.tls.clone(), loading)?;
         let (tls, own) = (loader.identity().clone(), PeerIdentity::Node { cluster, node });
         let (file, holder) = (self.tls.certificate.display(), tls.identity());
         if (holder.cluster(), holder.node()) != (cluster, Some(node)) {

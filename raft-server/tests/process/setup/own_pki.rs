@@ -214,9 +214,10 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
     pki.0.join("node-1/ca.pem", &["authority/ca.pem", "own/ca.pem", "team/ca.pem"]);
     let flags = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
     let check = format!("check --config node-1/node.toml {flags}");
-    assert!(pki.0.run(&check).stderr.contains("set etcd_tls_crl"));
+    let shared = "(tls_crl) also apply at the port for clients of etcd";
+    assert!(pki.0.run(&check).stderr.contains(shared));
     pki.openssl("crl -in node-1/revoked.pem -outform DER -out list.der");
-    assert!(pki.0.run(&format!("{check} --tls-crl list.der")).stderr.contains("set etcd_tls_crl"));
+    assert!(pki.0.run(&format!("{check} --tls-crl list.der")).stderr.contains(shared));
     let with_list = format!("{flags} --etcd-tls-crl node-1/revoked.pem");
     pki.0.serve(1, &format!("--bootstrap {with_list}"));
     let put = |stem| format!("put a 1 --cert {stem}.pem --key {stem}.key");

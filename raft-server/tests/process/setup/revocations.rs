@@ -1,6 +1,7 @@
 //! No command loses a revocation.
 
 use super::directory::Directory;
+use crate::process::poll::until_true;
 
 /// The certificates that all lists of a file revoke.
 fn revoked(directory: &Directory, file: &str) -> usize {
@@ -81,4 +82,30 @@ fn empty_copy_does_not_hold_up_a_revocation() {
     let directory = Directory::init("--nodes a");
     directory.write("authority/issued/00.pem", "");
     directory.succeed("cert revoke --node 1");
+}
+
+/// The two files are copied one by one, and either may be forgotten.
+#[test]
+fn list_of_either_port_applies_at_both() {
+    const OWN: &str = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
+    for (flags, updated) in [("", "node-1/revoked.pem"), ("--etcd-tls-crl etcd.pem", "etcd.pem")] {
+        let mut directory = Directory::init("--nodes 127.0.0.1");
+        let empty = directory.read("node-1/revoked.pem");
+        directory.succeed("cert client web --like admin/client.toml");
+        directory.succeed("cert revoke --client web");
+        for list in ["node-1/revoked.pem", "etcd.pem", "client-web/revoked.pem"] {
+            directory.write(list, &empty);
+        }
+        directory.serve(1, &format!("--bootstrap {OWN} {flags}"));
+        let put = "put a 1 --client client-web/client.toml --timeout 20";
+        directory.succeed(put);
+        let is_served = |stem| directory.metrics_for(stem).contains("raft_tls_");
+        assert!(is_served("client-web/client"));
+
+        directory.write(updated, &directory.read("authority/revoked.pem"));
+        let log = || directory.read("node-1.log");
+        until_true(|| !is_served("client-web/client"), log);
+        until_true(|| directory.run(put).printed().contains("is revoked"), log);
+        assert!(is_served("admin/client"));
+    }
 }

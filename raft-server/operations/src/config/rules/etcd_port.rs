@@ -11,6 +11,7 @@ use super::listen::{is_for_http, listen_address};
 use crate::config::defaults::ETCD_STREAMS_MAX;
 use crate::config::etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};
 use crate::config::list::List;
+use crate::config::peer_identity::PeerIdentityKind;
 use crate::config::settings::Settings;
 
 /// The port, if it is enabled.
@@ -50,6 +51,7 @@ pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdP
         security: if has_tls { security } else { EtcdSecurity::Plain },
         client_identity: settings.client_identity.unwrap_or_default(),
         files: needs_files.then(|| files(settings, security, findings)).flatten(),
+        shares_lists: shares_lists(settings),
         ciphers: ciphers(settings, findings),
         accepts_plain_passwords: settings.etcd_plain_passwords.unwrap_or_default(),
         binds_both_families: !values(settings.etcd_listen_urls.as_ref()).is_empty(),
@@ -136,7 +138,7 @@ const fn own_files(settings: &Settings) -> [(&'static str, &Option<PathBuf>); 4]
     ]
 }
 
-/// A port with a certificate of its own takes no file of the node: the authority of the peers must not admit clients
+/// A port with a certificate of its own takes no authority of the node: the authority of the peers must not admit clients
 /// because another one was left out.
 fn files(settings: &Settings, security: EtcdSecurity, findings: &mut Findings) -> Option<TcpFiles> {
     for (key, path) in own_files(settings) {
@@ -180,7 +182,19 @@ fn files(settings: &Settings, security: EtcdSecurity, findings: &mut Findings) -
     }
     let mut files = TcpFiles::new(certificate, key);
     (files.ca, files.revocation_lists, files.client_hosts) = (ca, lists, hosts.to_vec());
+    if files.ca.is_some() && shares_lists(settings) {
+        let of_node =
+            settings.tls_crl.iter().filter(|it| Some(*it) != files.revocation_lists.as_ref());
+        files.shared_lists = of_node.cloned().collect();
+    }
     Some(files)
+}
+
+/// Whether `tls_crl` and `etcd_tls_crl` both apply at all ports. They do not if peers and clients follow etcd's rules,
+/// where each list belongs to one port.
+fn shares_lists(settings: &Settings) -> bool {
+    settings.peer_identity.unwrap_or_default() == PeerIdentityKind::Uri
+        || settings.client_identity.unwrap_or_default() == ClientIdentity::Uri
 }
 
 fn ciphers(settings: &Settings, findings: &mut Findings) -> Ciphers {
@@ -267,6 +281,20 @@ mod tests {
         let expected = (Some("/etc/clients".into()), Some("/etc/crl".into()));
         let by_name = "client_identity = 'common-name'\ntls_client_ca = 'clients'";
         assert_eq!(trust(by_name), Some(expected));
+    }
+
+    #[test]
+    fn list_of_the_node_applies_unless_peers_and_clients_follow_the_rules_of_etcd() {
+        let shared = |text: &str| {
+            let text = format!("{NODE}{HTTPS}{OWN}etcd_tls_ca = 'ca'\n{text}");
+            checked(&text).0.unwrap().files.unwrap().shared_lists
+        };
+        let (by_name, by_address) =
+            ("client_identity = 'common-name'\n", "peer_identity = 'address'\n");
+        for text in ["", "etcd_tls_crl = 'other'", by_name, by_address] {
+            assert_eq!(shared(text), [Path::new("/etc/crl")], "{text}");
+        }
+        assert!(shared(&format!("{by_name}{by_address}")).is_empty());
     }
 
     #[test]
