@@ -222,6 +222,18 @@ async fn request_needs_its_role_and_the_consent_of_the_program() {
 }
 
 #[tokio::test]
+async fn without_roles_only_the_administrator_administers() {
+    let site = Site::new();
+    let (_running, address) = (site.start(service(), "").await, site.address());
+    let [web, admin] = ["web", "admin"].map(|name| site.client::<Sum>(name));
+    web.propose(&Command::Add(1)).await.unwrap();
+    web.read(&1).await.unwrap();
+    refused(web.upgrade().await, "lacks the right `administer`");
+    refused(web.client().save_snapshot(&address).await.map(drop), "only `admin` and the members");
+    admin.client().save_snapshot(&address).await.map(drop).unwrap();
+}
+
+#[tokio::test]
 async fn authorize_for_the_settings_adds_to_that_of_the_service() {
     let refusing = |number| {
         move |_: &str, action: Action<'_, Sum>| match action {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_core::{ClusterId, NodeId};
+use raft_server_protocol::roles::ADMINISTRATOR;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
@@ -36,6 +37,8 @@ pub struct PortConfig {
     pub node: NodeId,
     /// The certificate of the node, its key and the trusted authorities.
     pub tls: TlsIdentity,
+    /// The client that may administer, beside the members, while there are no roles. Default: `admin`.
+    pub administrator: String,
     /// The addresses of members to which the membership in force gives none, for redirects.
     pub members: BTreeMap<NodeId, MemberAddresses>,
     /// The most established connections; further clients are refused.
@@ -88,6 +91,7 @@ impl PortConfig {
             cluster,
             node,
             tls,
+            administrator: ADMINISTRATOR.to_owned(),
             members: BTreeMap::new(),
             connections_max: CONNECTIONS_MAX_DEFAULT,
             handshakes_max: 256,

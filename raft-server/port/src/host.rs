@@ -26,7 +26,7 @@ use crate::in_flight::{ChargedResponse, Requests, Served};
 use crate::listener::Port;
 use crate::monitor::ClientApiMonitor;
 use crate::replies::Replies;
-use crate::rights::check_right;
+use crate::rights::{Right, Rights};
 use crate::subject::{Selected, ServedHost, Subject};
 
 const NOT_SERVED: &str = "this port only administers a host of groups: check the endpoints";
@@ -36,7 +36,7 @@ const NO_ROLES: &str =
 
 impl Port {
     /// Opens the port for the operators of a host. A client that selects a group administers that group as a single node.
-    /// Without `roles`, every certificate of the cluster has every right.
+    /// Without `roles`, only the [administrator](PortConfig::administrator) and the hosts may administer.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -46,7 +46,7 @@ impl Port {
         roles: Vec<Role>,
     ) -> Result<Self, ClientApiError> {
         let subject = Subject::Host(Arc::clone(&host), Saves::new(config.network.clone()));
-        let application = Arc::new(HostPort { host: Some(host), roles, budgets: config.budgets() });
+        let application = Arc::new(HostPort::new(config, Some(host), roles));
         Self::start_for(config, || (subject, application, ())).map(|(port, ())| port)
     }
 
@@ -61,7 +61,7 @@ impl Port {
         roles: Vec<Role>,
     ) -> Result<(Self, ClientApiMonitor), ClientApiError> {
         let admin = Administration::new(config.clone(), node, Saves::new(config.network.clone()));
-        let port = HostPort { host: None, roles, budgets: config.budgets() };
+        let port = HostPort::new(config, None, roles);
         let monitor = ClientApiMonitor::new(Arc::clone(port.budgets.usage()), Arc::default());
         Self::start(config, || (Arc::new(admin), Arc::new(port), monitor))
     }
@@ -70,7 +70,7 @@ impl Port {
 struct HostPort {
     /// `None` at a witness.
     host: Option<Arc<dyn ServedHost>>,
-    roles: Vec<Role>,
+    rights: Rights,
     budgets: MessageBudgets,
 }
 
@@ -82,6 +82,14 @@ struct Client<'a> {
 }
 
 struct InFlight<'a>(&'a Client<'a>, FuturesUnordered<BoxFuture<'a, Served>>);
+
+impl HostPort {
+    fn new(config: &PortConfig, host: Option<Arc<dyn ServedHost>>, roles: Vec<Role>) -> Self {
+        let administrator = config.administrator.clone();
+        let rights = Rights { roles, administrator, place: "the roles of every host" };
+        Self { host, rights, budgets: config.budgets() }
+    }
+}
 
 impl Application for HostPort {
     fn serve<'a>(&'a self, accepted: Accepted<'a>) -> BoxFuture<'a, Result<(), ConnectionError>> {
@@ -191,16 +199,10 @@ impl Client<'_> {
     }
 
     fn may_administer(&self) -> Result<(), Refusal> {
-        if self.port.host.is_none() && self.port.roles.is_empty() {
+        if self.port.host.is_none() && self.port.rights.roles.is_empty() {
             return Err(Refusal::Invalid { reason: NO_ROLES.to_owned() });
         }
-        check_right(
-            &self.port.roles,
-            &name_of(self.identity),
-            "administer",
-            |it| it.administer,
-            "grant it in the roles of every host",
-        )
+        self.port.rights.check(self.identity, &name_of(self.identity), Right::Administer)
     }
 }
 

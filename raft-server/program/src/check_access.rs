@@ -1,10 +1,29 @@
 //! What `check` says about who has access to a node.
 
-use raft_server_operations::config::Config;
+use raft_server_operations::certificates::administrator;
+use raft_server_operations::config::{ClientIdentity, Config, EtcdSecurity};
 
 /// The rules that the settings do not show.
 pub(crate) fn notes(config: &Config) -> Vec<String> {
-    shared_lists(config)
+    without_roles(config).into_iter().chain(shared_lists(config)).collect()
+}
+
+/// Whether a port names its clients by the certificates of the cluster.
+fn names_clients(config: &Config) -> bool {
+    let at_etcd_port = config.etcd.as_ref().is_some_and(|port| {
+        port.client_identity == ClientIdentity::Uri && port.security != EtcdSecurity::Plain
+    });
+    config.listen.client.is_some() || config.json_address().is_some() || at_etcd_port
+}
+
+fn without_roles(config: &Config) -> Option<String> {
+    (config.roles.is_empty() && names_clients(config) && !config.is_witness()).then(|| {
+        format!(
+            "there are no roles: every client may read and write, and only `{}` and the current members may administer, \
+             which includes backups and compaction; grant `administer` to any other client in [[roles]]",
+            administrator::of(config)
+        )
+    })
 }
 
 fn shared_lists(config: &Config) -> Vec<String> {

@@ -19,7 +19,6 @@ use raft_server_node::{CapturedState, NewCluster, QuicOptions};
 use raft_server_operations::{HostPorts, OpenHostPorts};
 use raft_server_port::{Port, PortConfig};
 use raft_server_program::HostOperations;
-use raft_server_protocol::certificates::{node_files, write_cluster};
 use raft_server_protocol::roles::Role;
 use raft_storage::{MemLogStore, MemSnapshotStores, new_identity};
 use raft_transport_mem::Hub;
@@ -34,8 +33,8 @@ const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCA
 /// Only a test that fails waits so long.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The holders of the certificates with and without the right to administer.
-const ADMIN: NodeId = NodeId(8);
-const GUEST: NodeId = NodeId(9);
+const ADMIN: &str = "client/admin";
+const GUEST: &str = "client/guest";
 
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Sum(u64);
@@ -64,6 +63,7 @@ struct Cli {
 
 struct Site {
     directory: tempfile::TempDir,
+    authority: Issued,
     hosts: Vec<GroupHost>,
     ports: Vec<OpenHostPorts>,
 }
@@ -71,11 +71,14 @@ struct Site {
 impl Site {
     /// The hosts have the ids from 1 on. Only transfers move their leaders.
     async fn new(count: u64) -> Self {
+        Self::with_roles(count, |_| Vec::new()).await
+    }
+
+    async fn with_roles(count: u64, roles: impl Fn(NodeId) -> Vec<Role>) -> Self {
         let (directory, hub) = (tempfile::tempdir().unwrap(), Hub::new());
         let nodes = || (1..=count).map(NodeId);
-        write_cluster(&directory, CLUSTER, nodes().chain([ADMIN, GUEST])).unwrap();
-        let (mut role, mut settings) = (Role::default(), GroupHost::settings());
-        (role.clients, role.administer) = (vec![format!("node/{ADMIN}")], true);
+        let authority = Template::cluster_authority("hosts").self_signed().unwrap();
+        let mut settings = GroupHost::settings();
         settings.election_timeout_min = PATIENCE;
         let (mut hosts, mut ports) = (Vec::new(), Vec::new());
         for node in nodes() {
@@ -87,14 +90,22 @@ impl Site {
                 .snapshots(MemSnapshotStores::new())
                 .connect(move |inbox| Ok(hub.join(node, inbox)));
             let host = host.start().await.unwrap();
-            let described = HostPorts::new(&node_files(&directory, node), ANY_PORT).http(ANY_PORT);
-            ports.push(described.roles(vec![role.clone()]).open(&host).await.unwrap());
+            let tls = issue(directory.path(), &authority, &format!("node/{node}"), node.get());
+            let described = HostPorts::new(&tls, ANY_PORT).http(ANY_PORT);
+            ports.push(described.roles(roles(node)).open(&host).await.unwrap());
             hosts.push(host);
         }
         for port in &ports {
             port.set_hosts(nodes().zip(ports.iter().map(|it| it.address().to_string())));
         }
-        Self { directory, hosts, ports }
+        Self { directory, authority, hosts, ports }
+    }
+
+    /// The files of a further certificate of this holder, apart from those that its port reloads.
+    fn files(&self, holder: &str) -> TlsFiles {
+        let directory = self.directory.path().join("commands");
+        std::fs::create_dir_all(&directory).unwrap();
+        issue(&directory, &self.authority, holder, 100)
     }
 
     fn host(&self, node: u64) -> &GroupHost {
@@ -116,14 +127,14 @@ impl Site {
         .await;
     }
 
-    async fn run(&self, holder: NodeId, line: &str) -> Result<(), String> {
+    async fn run(&self, holder: &str, line: &str) -> Result<(), String> {
         self.exit(holder, line).await.map(drop)
     }
 
     /// Runs a command with host 1 as its only endpoint.
-    async fn exit(&self, holder: NodeId, line: &str) -> Result<ExitCode, String> {
+    async fn exit(&self, holder: &str, line: &str) -> Result<ExitCode, String> {
         static ONE_COMMAND: Mutex<()> = Mutex::new(());
-        let (files, endpoint) = (node_files(&self.directory, holder), self.ports[0].address());
+        let (files, endpoint) = (self.files(holder), self.ports[0].address());
         let line = format!("test {line} --timeout 60 --endpoints {endpoint}");
         let paths = [("cacert", files.ca), ("cert", files.certificate), ("key", files.key)];
         let flags = paths.map(|(flag, path)| format!("--{flag}={}", path.display()));
@@ -136,7 +147,7 @@ impl Site {
     }
 
     /// Repeats a command while a loaded machine delays the survey.
-    async fn outcome(&self, holder: NodeId, line: &str) -> Result<(), String> {
+    async fn outcome(&self, holder: &str, line: &str) -> Result<(), String> {
         let is_late = |it: &String| it.contains("no response within") || it.contains("respond");
         until(async || self.run(holder, line).await, |it| !it.as_ref().is_err_and(is_late)).await
     }
@@ -166,6 +177,12 @@ fn issue(directory: &Path, authority: &Issued, holder: &str, serial: u64) -> Tls
     std::fs::write(&files.certificate, issued.pem()).unwrap();
     std::fs::write(&files.key, issued.key_pem()).unwrap();
     files
+}
+
+fn administering(client: &str) -> Vec<Role> {
+    let mut role = Role::default();
+    (role.clients, role.administer) = (vec![client.to_owned()], true);
+    vec![role]
 }
 
 async fn until<T: std::fmt::Debug>(get: impl AsyncFn() -> T, holds: impl Fn(&T) -> bool) -> T {
@@ -265,10 +282,21 @@ async fn client_without_the_right_to_administer_only_observes() {
 }
 
 #[tokio::test]
+async fn hosts_administer_without_roles_and_roles_replace_the_default() {
+    Site::new(2).await.outcome("node/2", "resume 1").await.unwrap();
+    let site = Site::with_roles(2, |_| administering("guest")).await;
+    site.outcome(GUEST, "resume 1").await.unwrap();
+    for holder in [ADMIN, "node/2"] {
+        let failure = site.outcome(holder, "resume 1").await.unwrap_err();
+        assert!(failure.contains("lacks the right `administer`"), "{failure}");
+    }
+}
+
+#[tokio::test]
 async fn request_for_a_group_is_not_sent_to_a_single_node() {
     let site = Site::new(1).await;
     site.create(&[1], 0..1).await;
-    let tls = TlsIdentity::load(&node_files(&site.directory, NodeId(1))).unwrap();
+    let tls = TlsIdentity::load(&site.files("node/1")).unwrap();
     let config = PortConfig::new(ANY_PORT, CLUSTER, NodeId(1), tls.clone());
     let (port, _) =
         Port::typed(config, site.sum(1, 0), Vec::new(), Arc::new(|_, _| Ok(()))).unwrap();

@@ -2,6 +2,9 @@
 
 use raft_transport_quic::tls::PeerIdentity;
 
+/// The client that may administer a cluster without roles. `init` issues its certificate.
+pub const ADMINISTRATOR: &str = "admin";
+
 /// Rights, and the clients that have them.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
@@ -48,5 +51,15 @@ pub fn name_of(holder: &PeerIdentity) -> String {
     match holder {
         PeerIdentity::Client { name, .. } => name.clone(),
         PeerIdentity::Node { node, .. } => format!("node/{node}"),
+    }
+}
+
+/// Whether the holder of a certificate may administer a cluster without roles: the client with the name `administrator`, and
+/// the nodes. Every other client may only read and write.
+#[must_use]
+pub fn administers_without_roles(holder: &PeerIdentity, administrator: &str) -> bool {
+    match holder {
+        PeerIdentity::Client { name, .. } => name == administrator,
+        PeerIdentity::Node { .. } => true,
     }
 }

@@ -33,14 +33,14 @@ async fn node_with(roles: Vec<Role>) -> SingleNode {
 #[track_caller]
 fn assert_denied<T>(result: Result<T, Error>, right: &str) {
     let Err(Error::Invalid { reason }) = result else { panic!("{:?}", result.err()) };
-    for expected in ["permission denied: client `tester`", right, "[[roles]]"] {
+    for expected in ["permission denied: client `admin`", right, "[[roles]]"] {
         assert!(reason.contains(expected), "{expected:?} is not in {reason:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_has_the_rights_of_its_role_only() {
-    let node = node_with(vec![role("tester", "a/")]).await;
+    let node = node_with(vec![role("admin", "a/")]).await;
     let client = node.client();
     let all = || KeyRange::Prefix("a/".into());
     within(async {
@@ -74,7 +74,7 @@ async fn client_has_the_rights_of_its_role_only() {
 /// A session needs the right to write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_may_only_read_makes_transactions_without_a_write() {
-    let mut reader = role("tester", "a/");
+    let mut reader = role("admin", "a/");
     reader.write.clear();
     let node = node_with(vec![reader]).await;
     let client = node.client();
@@ -96,7 +96,7 @@ async fn respond_to(client: &mut RawClient, command: Command) -> ResponseBody {
 /// secret.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_does_not_receive_the_output_of_another_one() {
-    let node = node_with(vec![role("tester", "a/"), role("node/2", "b/")]).await;
+    let node = node_with(vec![role("admin", "a/"), role("node/2", "b/")]).await;
     within(node.client().put(put("a/1"))).await.unwrap();
     let mut owner = node.raw_client().await;
     let opened = respond_to(&mut owner, Command::without_session(Op::OpenSession)).await;
@@ -124,7 +124,7 @@ async fn client_does_not_receive_the_output_of_another_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watches_and_leases_need_the_rights_for_their_keys() {
-    let node = node_with(vec![role("tester", "a/")]).await;
+    let node = node_with(vec![role("admin", "a/")]).await;
     let client = node.client();
     let is_denied = |error| matches!(error, Error::Invalid { reason } if reason.contains("denied"));
     within(async {

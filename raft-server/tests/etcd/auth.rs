@@ -6,8 +6,9 @@ use super::nodes::{Nodes, bytes};
 use crate::process::keys::put_of;
 use crate::process::poll::until_true;
 
-/// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
+/// `root`, and `test`, which may use the keys `app/`. The client certificate gets that name.
 pub(super) fn enable(nodes: &Nodes) -> [String; 2] {
+    nodes.cluster.certify_client("client", "test");
     enable_with(|path, body| drop(nodes.ok(1, path, body)));
     ["root", "test"].map(|user| nodes.log_in(user))
 }

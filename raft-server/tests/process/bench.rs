@@ -94,7 +94,7 @@ fn load_is_not_begun_without_rights_space_sessions_or_a_leader() {
         assert!(!bench.printed().contains(BEGUN), "{bench:?}");
     };
     let role =
-        r#"{ clients = ["test"], read = ["r/", "a/"], write = ["w/", "a/"], administer = true }"#;
+        r#"{ clients = ["admin"], read = ["r/", "a/"], write = ["w/", "a/"], administer = true }"#;
     let cluster = Cluster::led_with(1, &format!("roles = [{role}]\n"));
     refused(&cluster, "--prefix r/", "refuses the load");
     refused(&cluster, "--prefix w/", "refuses the load");

@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use bench_kit::Setup;
 use raft_core::{ClusterId, Identity, LogIndex, NodeId};
+use raft_server::certificates::Validity;
 use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::protocol::StatusReport;
 use raft_storage::{FileLogStore, RocksLogStore};
+use raft_transport_quic::tls::PeerIdentity;
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
@@ -97,6 +99,12 @@ impl Cluster {
         let text = std::fs::read_to_string(self.config(node)).unwrap();
         assert!(text.contains(from), "{text}");
         std::fs::write(self.config(node), text.replace(from, to)).unwrap();
+    }
+
+    /// Writes `STEM.pem` and `STEM.key` for a client with this name.
+    pub(crate) fn certify_client(&self, stem: &str, name: &str) {
+        let holder = PeerIdentity::Client { cluster: self.id(), name: name.to_owned() };
+        self.certify(stem, &holder, Validity::ten_years());
     }
 
     pub(crate) fn start_all(&mut self) {

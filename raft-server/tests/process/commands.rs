@@ -95,7 +95,7 @@ fn flags_and_variables_are_read_alike_by_all_commands() {
 /// A node that ignored the roles of its file would permit everything to every client.
 #[test]
 fn roles_of_the_configuration_limit_the_commands_of_a_client() {
-    let roles = "roles = [{ clients = ['test'], read = [''], write = ['own/'] }]\n";
+    let roles = "roles = [{ clients = ['admin'], read = [''], write = ['own/'] }]\n";
     let mut cluster = Cluster::led_with(1, roles);
     cluster.succeed(&["put", "own/a", "1"]);
     for refused in [&["put", "other/a", "1"][..], &["compact", "1"]] {

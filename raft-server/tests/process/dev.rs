@@ -41,6 +41,8 @@ fn printed_commands_work_and_the_data_survives_a_restart() {
     let (again, commands) = start(&directory.path().join("dev cluster"));
     let get = commands.iter().find(|command| command.ends_with("get greeting")).unwrap();
     run_in_shell(&format!("{}\n{get}", commands[0])).expect(0, &["hello"]);
+    let administer = get.replace("get greeting", "members update 1 --priority 101");
+    run_in_shell(&format!("{}\n{administer}", commands[0])).success();
     interrupt(again);
 }
 

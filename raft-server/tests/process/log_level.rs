@@ -17,7 +17,7 @@ fn the_level_changes_until_it_is_reset() {
     cluster.stop();
     let log = cluster.log(1);
     let (before, after) = log.split_once("in force again").unwrap();
-    assert!(before.contains(DETAILED) && before.contains("certificate test"), "{log}");
+    assert!(before.contains(DETAILED) && before.contains("certificate admin"), "{log}");
     assert!(!after.contains(DETAILED), "{log}");
 }
 
@@ -27,7 +27,7 @@ fn only_administrators_change_the_level_and_they_need_no_leader() {
     let mut cluster = Cluster::new(2);
     for (node, administers) in [(1, false), (2, true)] {
         let role = format!(
-            "roles = [{{ clients = [\"test\"], read = [\"\"], administer = {administers} }}]\n"
+            "roles = [{{ clients = [\"admin\"], read = [\"\"], administer = {administers} }}]\n"
         );
         cluster.configure(node, &role);
     }

@@ -11,6 +11,7 @@ use raft_core::{ClusterId, NodeId};
 use raft_server_client::loopback_ports::LoopbackPorts;
 use raft_server_client::{Client, ClientConfig, Retry};
 use raft_server_protocol::certificates::{Authority, Validity};
+use raft_server_protocol::roles::ADMINISTRATOR;
 use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
 use rustix::process::Signal;
@@ -130,7 +131,7 @@ impl Cluster {
         let cluster =
             Self { nodes, setup, directory, authority, _temporary: temporary, _reserved: reserved };
         fs::write(cluster.path("ca.pem"), cluster.authority.certificate_pem())?;
-        let client = PeerIdentity::Client { cluster: id, name: "test".to_owned() };
+        let client = PeerIdentity::Client { cluster: id, name: ADMINISTRATOR.to_owned() };
         cluster.certify("client", &client, Validity::ten_years());
         for node in cluster.ids() {
             let holder = PeerIdentity::Node { cluster: id, node: NodeId(node) };

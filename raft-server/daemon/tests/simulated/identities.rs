@@ -13,17 +13,17 @@ use raft_transport_quic::tls::PeerIdentity;
 use super::nodes::client_ip;
 
 /// A user and its role. It is the name in the certificate of the native clients.
-pub(super) const TESTER: &str = "tester";
+pub(super) const TESTER: &str = "admin";
 
 /// A caller without a certificate.
 pub(super) fn caller() -> Caller {
     Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }
 
-/// The name in a certificate is that of a user.
+/// The name in a certificate is that of a user. It may administer until authentication is enabled.
 pub(super) fn user(name: &str) -> Caller {
     let client = PeerIdentity::Client { cluster: CLUSTER, name: name.into() };
-    Caller::new(Access::default().grants(&client), client_ip(1), true)
+    Caller::new(Access::without_roles(name).grants(&client), client_ip(1), true)
 }
 
 /// Adds `root` and [`TESTER`], each with a role of its name, and enables authentication.

@@ -1,5 +1,6 @@
 //! The certificates, certificate authorities and revocation lists that a node reads, and their renewal while it runs.
 
+pub mod administrator;
 mod certificate;
 mod cluster_directory;
 mod host;

@@ -298,13 +298,14 @@ settings! {
         /// key accepts until `ttl` has passed (5m by default).
         auth_token for KeyValue: String, "RAFT_SERVER_AUTH_TOKEN", Name, value("simple"),
             "`simple[,ttl=TIME]` or `jwt,sign-method=METHOD,priv-key=FILE[,pub-key=FILE][,ttl=TIME]`";
-        /// Role-based access control for client certificates. Without roles, every certificate from the cluster's CA
-        /// has full access. With roles, a certificate has the permissions of all roles that list its name. Each role is
+        /// Role-based access control for client certificates. Without roles, every client may read and write, and
+        /// only the client `admin` and the members may administer.
+        /// With roles, a certificate has the permissions of all roles that list its name. Each role is
         /// a `[[roles]]` table with the keys `clients` (certificate names, or `*` for all), `read` and `write` (key
         /// prefixes; the empty prefix matches all keys), and `administer` (a boolean). In a flag or variable, write
         /// `[{clients = ["web"], read = ["app/"]}]`. Use the same roles on every node. A typed service has the booleans `query`
         /// and `command` in place of `read` and `write`.
-        roles: Roles, "RAFT_SERVER_ROLES", Roles, text("all clients have full access"), "-";
+        roles: Roles, "RAFT_SERVER_ROLES", Roles, text("every client reads and writes; `admin` and the members administer"), "-";
     }
     "Raft" {
         /// The minimum time that a follower waits without hearing from a leader before it starts an election. Each

@@ -65,7 +65,7 @@ impl HostPorts {
         self
     }
 
-    /// With roles, changes and backups need the right `administer`. Without roles, every certificate of the cluster has it.
+    /// Changes and backups need the right `administer`. Without roles, only the client `admin` and the hosts have it.
     pub fn roles(mut self, roles: Vec<Role>) -> Self {
         self.roles = roles;
         self

@@ -20,7 +20,7 @@ use super::node_start::{
 };
 use super::run::{Http, Running};
 use super::{insights, joining, repair, tcp_fallback};
-use crate::certificates::PortCertificate;
+use crate::certificates::{PortCertificate, administrator};
 use crate::config::Config;
 use crate::http::{About, HostGuard, HttpPort, RoundTrips, StartedNode, Watched, record_history};
 use crate::overview::{EventRing, Observed, RecentPoints};
@@ -250,6 +250,7 @@ fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> Po
     let mut api = PortConfig::new(listen, config.cluster, config.node, tls);
     api.is_open = config.listen.client.is_some();
     api.space = Some(space);
+    api.administrator = administrator::of(config).to_owned();
 
     let limits = config.clients;
     for (limit, set) in [

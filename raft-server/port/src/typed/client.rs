@@ -11,7 +11,7 @@ use raft_server_node::typed::{
 };
 use raft_server_node::{BoxError, CommandError, Position, ReadError};
 use raft_server_protocol::commands::SessionSerial;
-use raft_server_protocol::roles::{Role, name_of};
+use raft_server_protocol::roles::name_of;
 use raft_server_protocol::space::SpaceUse;
 use raft_server_protocol::wire::{Consistency, FRAME_BYTES_MAX, Refusal, WAIT_TIME_MAX};
 use raft_transport_quic::tls::PeerIdentity;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{Action, Typed};
 use crate::admin::Administration;
 use crate::budgets::{Charge, Class, ConnectionBudget, Fit};
-use crate::rights::check_right;
+use crate::rights::Right;
 
 /// The queries that are computed at a time for one connection.
 const QUERIES_MAX: usize = 16;
@@ -65,14 +65,6 @@ pub(super) struct Produced {
 pub(super) enum Freshness {
     Of(Consistency),
     AtLeast(Position),
-}
-
-/// The right that a request needs.
-#[derive(Clone, Copy)]
-pub(super) enum Right {
-    Command,
-    Query,
-    Administer,
 }
 
 /// Why a request has no result.
@@ -200,13 +192,9 @@ impl<'a, M: RequestTypes> Client<'a, M> {
 
     /// It comes before any code of the program runs for a request.
     pub(super) fn check_role(&self, right: Right) -> Result<(), String> {
-        let (name, has_it): (_, fn(&Role) -> bool) = match right {
-            Right::Command => ("command", |role| role.command),
-            Right::Query => ("query", |role| role.query),
-            Right::Administer => ("administer", |role| role.administer),
-        };
-        let remedy = "grant it in [[roles]] of the configuration of every node";
-        check_right(&self.port.roles, &self.name, name, has_it, remedy)
+        self.port
+            .rights
+            .check(self.identity, &self.name, right)
             .map_err(|denied| denied.to_string())
     }
 

@@ -20,6 +20,7 @@ use crate::config::PortConfig;
 use crate::error::ClientApiError;
 use crate::listener::Port;
 use crate::monitor::ClientApiMonitor;
+use crate::rights::Rights;
 
 /// The size of an answer is not known before it exists. So a node computes few at a time.
 const QUERIES_MAX: usize = 64;
@@ -50,7 +51,7 @@ pub type Authorize<M> = Arc<dyn Fn(&str, Action<'_, M>) -> Result<(), BoxError> 
 struct Typed<M: RequestTypes> {
     admin: Arc<Administration>,
     machine: TypedHandle<M>,
-    roles: Vec<Role>,
+    rights: Rights,
     authorize: Authorize<M>,
     budgets: MessageBudgets,
     queries: Semaphore,
@@ -58,7 +59,8 @@ struct Typed<M: RequestTypes> {
 
 impl Port {
     /// Opens the port for a [managed](raft_server_node::NodeBuilder::managed) state machine. Without `roles`, every
-    /// certificate of the cluster has every right. What the roles permit, `authorize` may still refuse.
+    /// client may send commands and queries, and only the [administrator](PortConfig::administrator) and the members may
+    /// administer. What the roles permit, `authorize` may still refuse.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -87,7 +89,10 @@ impl Port {
         let monitor = ClientApiMonitor::new(Arc::clone(budgets.usage()), Arc::default());
         let admin = Arc::new(Administration::new(config.clone(), machine.node().clone(), saves));
         let queries = Semaphore::new(QUERIES_MAX);
-        let typed = Arc::new(Typed { admin, machine, roles, authorize, budgets, queries });
+        let (administrator, place) =
+            (config.administrator.clone(), "[[roles]] of the configuration of every node");
+        let rights = Rights { roles, administrator, place };
+        let typed = Arc::new(Typed { admin, machine, rights, authorize, budgets, queries });
         let application = Arc::clone(&typed);
         let (mut port, monitor) =
             Self::start(&config, || (Arc::clone(&typed.admin), application, monitor))?;

@@ -91,8 +91,11 @@ fn same_id(earlier: &[Node], node: &Node) -> Option<String> {
 fn other_roles(first: &Node, node: &Node) -> Option<String> {
     let right = first.rights.symmetric_difference(&node.rights).next()?;
     let (with, without) = if first.rights.contains(right) { (first, node) } else { (node, first) };
-    let other =
-        if without.rights.is_empty() { "has no roles, and permits everything" } else { "does not" };
+    let other = if without.rights.is_empty() {
+        "has no roles, and lets every client read and write"
+    } else {
+        "does not"
+    };
     Some(format!(
         "roles differ: {} lets {right}, and {} {other}",
         with.path.display(),

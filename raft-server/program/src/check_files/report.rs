@@ -1,5 +1,6 @@
 //! Runs the comparison and reports what it finds.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use raft_server_operations::config::Settings;
@@ -9,6 +10,7 @@ use raft_server_operations::terminal::stderr::lines;
 use super::compare::compare;
 use super::findings::Findings;
 use super::read::Files;
+use crate::check_access;
 use crate::product::Product;
 
 /// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
@@ -24,6 +26,11 @@ pub(crate) fn run<P: Product>(
     compare(&files, &mut findings);
     for warning in &findings.warnings {
         lines(format_args!("warning: {warning}"));
+    }
+    for note in
+        BTreeSet::from_iter(files.nodes.iter().flat_map(|it| check_access::notes(&it.config)))
+    {
+        lines(format_args!("note: {note}"));
     }
     if !findings.problems.is_empty() {
         let list: String =

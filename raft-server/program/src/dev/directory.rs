@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::{ClusterId, MEMBERS_MAX, NodeId};
 use raft_server_client::loopback_ports::LoopbackPorts;
+use raft_server_operations::certificates::administrator::{DEV_CLIENT, dev_authority};
 use raft_server_operations::config::AUTO_COMPACTION_OF_NEW_CLUSTERS;
 use raft_server_operations::data::node_record::NodeRecord;
 use raft_server_protocol::certificates::{Authority, CertificateError, Validity};
@@ -277,10 +278,10 @@ fn create(
 
 /// Creates certificates for the nodes and a client. The private key of the authority is not kept.
 fn certify(path: &Path, cluster: ClusterId, nodes: &[DevNode]) -> Result<(), DirectoryError> {
-    let authority = Authority::new(&format!("{PROGRAM} dev {cluster}"))?;
+    let authority = Authority::new(&dev_authority(cluster))?;
     write(path, CA_FILE, authority.certificate_pem())?;
     let mut holders =
-        vec![("client".to_owned(), PeerIdentity::Client { cluster, name: "dev".to_owned() })];
+        vec![("client".to_owned(), PeerIdentity::Client { cluster, name: DEV_CLIENT.to_owned() })];
     holders.extend(nodes.iter().map(|node| {
         let holder = PeerIdentity::Node { cluster, node: NodeId(node.id) };
         (format!("node-{}", node.id), holder)

@@ -3,6 +3,7 @@
 use raft_core::ClusterId;
 use raft_server_operations::certificates::{AUTHORITY_FILE, Host, REVOKED_FILE};
 use raft_server_operations::process::exit::Failure;
+use raft_server_protocol::roles::ADMINISTRATOR;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::args::InitArgs;
@@ -19,7 +20,7 @@ pub(super) fn add_admin(
     files: &mut NewFiles,
 ) -> Result<(), Failure> {
     let directory = args.out.join("admin");
-    let holder = PeerIdentity::Client { cluster, name: "admin".to_owned() };
+    let holder = PeerIdentity::Client { cluster, name: ADMINISTRATOR.to_owned() };
     let request = Request { holder, hosts: Vec::new(), lifetime: args.valid_for };
     of_clients.issue(&request, &directory.join("client"), files)?;
     let endpoint = |host: &Host| host.with_port(args.client_port.get());

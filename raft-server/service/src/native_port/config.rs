@@ -31,7 +31,7 @@ pub struct ClientApiConfig {
     pub node: NodeId,
     /// The certificate of the node, its key and the trusted authorities.
     pub tls: TlsIdentity,
-    /// What clients may do. By default every certificate of the cluster has every right.
+    /// What clients may do. By default every client may read and write, and only `admin` and the members may administer.
     pub access: Access,
     /// The addresses of members to which the membership in force gives none, for redirects.
     pub members: BTreeMap<NodeId, MemberAddresses>,
@@ -82,6 +82,8 @@ impl ClientApiConfig {
             cluster: self.cluster,
             node: self.node,
             tls: self.tls,
+            // `access` decides in its place.
+            administrator: String::new(),
             members: self.members,
             connections_max: self.connections_max,
             handshakes_max: self.handshakes_max,
@@ -115,7 +117,7 @@ impl From<PortConfig> for ClientApiConfig {
             connection_response_bytes_max: port.connection_response_bytes_max,
             identity_response_bytes_max: port.identity_response_bytes_max,
             console: port.console,
-            access: Access::default(),
+            access: Access::without_roles(&port.administrator),
             limits: Limits::default(),
             retries_commands: true,
             disk_reads_max: disk_reads::reads_max_default(),

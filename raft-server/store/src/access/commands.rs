@@ -51,7 +51,7 @@ impl Grants {
 
     /// Fails unless the client may read this range.
     pub fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
-        if self.is_unrestricted() {
+        if self.has_all_keys() {
             return Ok(());
         }
         self.require(Right::Read(key_range(key, range_end)))

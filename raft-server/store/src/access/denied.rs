@@ -33,6 +33,7 @@ pub struct Denied {
 }
 
 pub(super) const CONFIGURATION: &str = "in [[roles]] of the configuration of every node";
+pub(super) const NO_ROLES: &str = "in [[roles]] of the configuration of every node: without roles, only `admin` and the members have it";
 pub(super) const USERS: &str =
     "to the user with that name (`etcdctl user grant-role`): authentication is enabled";
 

@@ -6,45 +6,76 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
 };
-use raft_server_protocol::roles::{Role, name_of};
+use raft_server_protocol::roles::{ADMINISTRATOR, Role, administers_without_roles, name_of};
 use raft_server_protocol::wire::{RequestBody, SnapshotRequest};
 use raft_transport_quic::tls::PeerIdentity;
 
-use super::denied::{CONFIGURATION, Denied, Right, USERS};
+use super::denied::{CONFIGURATION, Denied, NO_ROLES, Right, USERS};
 use super::role::permits;
 use super::user_rights::UserRights;
 
 /// Clients read whether this key exists to learn the newest revision, which is no secret.
 const REVISION_PROBE: &[u8] = b"\0";
 
-/// The roles of a node. Without roles every certificate of the cluster has every right.
-#[derive(Clone, Default, Debug)]
-pub struct Access(Option<Arc<[Role]>>);
+/// What the clients of a node may do. The default has no roles, and the administrator `admin`.
+#[derive(Clone, Debug)]
+pub struct Access(Rules);
+
+#[derive(Clone, Debug)]
+enum Rules {
+    Roles(Arc<[Role]>),
+    NoRoles { administrator: String },
+}
+
+impl Default for Access {
+    fn default() -> Self {
+        Self::without_roles(ADMINISTRATOR)
+    }
+}
 
 impl Access {
     /// Certificates have the rights of the roles that name them, and no others.
     #[must_use]
     pub fn of_roles(roles: Vec<Role>) -> Self {
-        Self(Some(roles.into()))
+        Self(Rules::Roles(roles.into()))
     }
 
-    /// The rights of the holder of a certificate.
+    /// Every client may read and write. Of the cluster's certificates, only the client with this name and the members may
+    /// administer, until authentication is enabled and the users decide.
+    #[must_use]
+    pub fn without_roles(administrator: &str) -> Self {
+        Self(Rules::NoRoles { administrator: administrator.to_owned() })
+    }
+
+    /// The rights of the holder of a certificate of the cluster.
     #[must_use]
     pub fn grants(&self, holder: &PeerIdentity) -> Grants {
-        self.grants_by_name(name_of(holder))
+        let is_application = match &self.0 {
+            Rules::Roles(_) => false,
+            Rules::NoRoles { administrator } => !administers_without_roles(holder, administrator),
+        };
+        Grants { is_application, ..self.grants_by_name(name_of(holder)) }
     }
 
-    /// The rights of a client without a certificate: none if the node has roles.
+    /// The rights of a client without a certificate: none if the node has roles, and otherwise all, as in etcd.
     #[must_use]
     pub fn grants_without_certificate(&self) -> Grants {
-        Grants { client: String::new(), roles: self.0.as_ref().map(|_| Arc::default()), user: None }
+        Grants { roles: self.roles().map(|_| Arc::default()), ..Grants::of_user(None) }
     }
 
-    /// The rights of the holder of a certificate with this name, which is not empty.
+    /// The rights of the holder of a certificate with this common name, which is not empty. Without roles it has all rights,
+    /// as in etcd.
     pub fn grants_by_name(&self, client: String) -> Grants {
         let applies = |role: &&Role| role.applies_to(&client);
-        let roles = self.0.as_ref().map(|roles| roles.iter().filter(applies).cloned().collect());
-        Grants { client, roles, user: None }
+        let roles = self.roles().map(|roles| roles.iter().filter(applies).cloned().collect());
+        Grants { client, roles, ..Grants::of_user(None) }
+    }
+
+    fn roles(&self) -> Option<&[Role]> {
+        match &self.0 {
+            Rules::Roles(roles) => Some(roles),
+            Rules::NoRoles { .. } => None,
+        }
     }
 }
 
@@ -53,8 +84,10 @@ impl Access {
 #[derive(Clone, Debug)]
 pub struct Grants {
     client: String,
-    /// The roles that name the client; `None` permits everything.
+    /// The roles that name the client; `None` if the node has no roles.
     roles: Option<Arc<[Role]>>,
+    /// Whether the node has no roles, and the certificate was issued only to read and write.
+    is_application: bool,
     /// The rights of its user; `None` while authentication is disabled.
     user: Option<Arc<UserRights>>,
 }
@@ -62,7 +95,7 @@ pub struct Grants {
 impl Grants {
     /// The rights of a user alone, for the store: the configuration of a node decides no command.
     pub const fn of_user(user: Option<Arc<UserRights>>) -> Self {
-        Self { client: String::new(), roles: None, user }
+        Self { client: String::new(), roles: None, is_application: false, user }
     }
 
     /// These rights, as far as a user has them too.
@@ -77,7 +110,17 @@ impl Grants {
 
     /// Whether no check can fail.
     pub fn is_unrestricted(&self) -> bool {
+        self.has_all_keys() && !self.only_reads_and_writes()
+    }
+
+    /// Whether the client may read and write every key.
+    pub fn has_all_keys(&self) -> bool {
         self.roles.is_none() && self.user.as_ref().is_none_or(|user| user.is_root())
+    }
+
+    /// With authentication, the user decides who may administer.
+    const fn only_reads_and_writes(&self) -> bool {
+        self.is_application && self.user.is_none()
     }
 
     /// Checks a request of the client protocol. Requests about the state of the nodes need no right: they
@@ -145,7 +188,7 @@ impl Grants {
     /// # Errors
     /// When the output has a key that the client may not read.
     pub fn permit_output(&self, output: &Output) -> Result<(), Denied> {
-        if self.is_unrestricted() {
+        if self.has_all_keys() {
             return Ok(());
         }
         let read = |kv: &KeyValue| self.require(Right::Read(KeyRange::Key(kv.key.clone())));
@@ -168,8 +211,8 @@ impl Grants {
     /// Checks the download of the whole store.
     ///
     /// # Errors
-    /// When the client may not read every key, or is a user without the role `root`: the store has the hashes of all
-    /// passwords.
+    /// When the client may not read every key, may only read and write, or is a user without the role `root`: the store
+    /// has the hashes of all passwords.
     pub fn permit_snapshot(&self) -> Result<(), Denied> {
         let of_user = Self { roles: None, ..self.clone() };
         of_user.permit_administration("save a snapshot")?;
@@ -219,6 +262,9 @@ impl Grants {
     pub fn require(&self, right: Right) -> Result<(), Denied> {
         if self.user.as_ref().is_some_and(|user| !user.has(&right)) {
             return Err(Denied { client: self.client.clone(), right, source_of_rights: USERS });
+        }
+        if self.only_reads_and_writes() && matches!(right, Right::Administer(_)) {
+            return Err(Denied { client: self.client.clone(), right, source_of_rights: NO_ROLES });
         }
         let Some(roles) = &self.roles else { return Ok(()) };
         let has = |role: &Role| match &right {
@@ -305,11 +351,30 @@ mod tests {
             assert_eq!(denied.right, all);
         }
         assert_eq!(access().grants(&holder("x")).permit(&RequestBody::Status), Ok(()));
-        assert_eq!(Access::default().grants(&holder("x")).permit(&request), Ok(()));
+        assert_eq!(Access::default().grants(&holder("admin")).permit(&request), Ok(()));
         let all = Permission { range_end: "\0".into(), ..Default::default() };
         let user =
             |is_root| Grants::of_user(Some(UserRights::new(is_root, [&all].into_iter()).into()));
         assert_eq!([false, true].map(|it| user(it).permit(&request).is_ok()), [false, true]);
+    }
+
+    #[test]
+    fn without_roles_only_the_administrator_the_members_and_the_clients_of_etcd_administer() {
+        let access = Access::default();
+        let administers = |grants: &Grants| {
+            let compact = grants.permit_op(&Op::Compact(Revision(1))).is_ok();
+            let backup = grants.permit(&RequestBody::Snapshot(SnapshotRequest::Begin)).is_ok();
+            assert_eq!(compact, backup);
+            assert_eq!(grants.permit_op(&Op::Put(put("a", true))), Ok(()));
+            backup
+        };
+        let member = PeerIdentity::Node { cluster: ClusterId(1), node: raft_core::NodeId(2) };
+        let holders = [holder("web"), holder("dev"), holder("admin"), member];
+        assert_eq!(holders.map(|it| administers(&access.grants(&it))), [false, false, true, true]);
+        assert!(administers(&access.grants_without_certificate()));
+        assert!(administers(&access.grants_by_name("web".to_owned())));
+        let root = UserRights::new(true, std::iter::empty::<&Permission>());
+        assert!(administers(&access.grants(&holder("web")).with_user(Some(root.into()))));
     }
 
     /// Sessions are numbered by the log, so a client can guess those of others, and a node returns the

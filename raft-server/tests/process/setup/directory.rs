@@ -105,12 +105,17 @@ impl Directory {
     /// The metrics at the port for clients of etcd of the node at 127.0.0.1, for the holder of `STEM.pem`; empty if
     /// the node refuses it. The host in the certificate of the node is checked.
     pub(super) fn metrics_for(&self, stem: &str) -> String {
+        self.at_etcd_port(stem, "GET /metrics", "")
+    }
+
+    /// The same for any request.
+    pub(super) fn at_etcd_port(&self, stem: &str, line: &str, body: &str) -> String {
         let config = builder(rustls::DEFAULT_VERSIONS)
             .with_root_certificates(roots(&self.path("authority/ca.pem")));
         let config = presenting(config, Some(self.path(stem)));
         let tls = ClientConnection::new(Arc::new(config), self.etcd().ip().into()).unwrap();
         let socket = TcpStream::connect(self.etcd()).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        exchange(StreamOwned::new(tls, socket), &request_to("127.0.0.1", "GET /metrics", &[], ""))
+        exchange(StreamOwned::new(tls, socket), &request_to("127.0.0.1", line, &[], body))
     }
 }

@@ -94,7 +94,8 @@ fn advice_about_a_missing_host_keeps_the_other_hosts() {
 fn check_finds_what_differs_between_the_files_of_nodes() {
     let directory = Directory::init("--nodes a.example,fd00::2,10.0.0.3");
     let Finished { code, stderr: text, .. } = directory.run("check .");
-    assert_eq!((code, text.lines().count()), (Some(0), 1), "{text}");
+    let findings = text.lines().filter(|line| !line.starts_with("note: "));
+    assert_eq!((code, findings.count()), (Some(0), 1), "{text}");
     assert!(text.contains("3 nodes and 1 client"), "{text}");
     directory.succeed("init --nodes a,b --out other");
     directory.fail("check node-1 other/node-2", "cluster_id is");

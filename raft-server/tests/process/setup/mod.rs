@@ -7,3 +7,4 @@ mod init;
 mod install_script;
 mod own_pki;
 mod revocations;
+mod rights;

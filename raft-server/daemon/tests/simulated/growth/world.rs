@@ -79,7 +79,7 @@ impl<'a> World<'a> {
         (role.clients, role.read) = (vec![Role::EVERYONE.into()], vec![String::new()]);
         role.write = vec!["k".into(), "other".into()];
         let identity = PeerIdentity::Client { cluster: CLUSTER, name: "test".into() };
-        let [caller, administrator] = [Access::of_roles(vec![role]), Access::default()]
+        let [caller, administrator] = [Access::of_roles(vec![role]), Access::without_roles("test")]
             .map(|access| Caller::new(access.grants(&identity), client_ip(1), true));
         let costs = RefCell::default();
         Self { scale, node, services, caller, administrator, cluster, meter, costs }

@@ -21,7 +21,8 @@ use serde_json::json;
 use super::body;
 use super::problem::Problem;
 use crate::budgets::{Charge, Class};
-use crate::typed::client::{Client, Freshness, Produced, Right, of_program};
+use crate::rights::Right;
+use crate::typed::client::{Client, Freshness, Produced, of_program};
 
 const JSON: &str = "application/json";
 

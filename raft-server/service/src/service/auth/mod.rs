@@ -114,7 +114,7 @@ impl Auth {
 
     /// Checks that a caller may write all keys of a lease.
     pub(super) async fn permit_lease(&self, grants: &Grants, lease: i64) -> Result<(), Error> {
-        if grants.is_unrestricted() {
+        if grants.has_all_keys() {
             return Ok(());
         }
         let grants = grants.clone();

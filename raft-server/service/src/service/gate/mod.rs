@@ -114,7 +114,7 @@ impl Gate {
                 self.upgrade.prepare_store().await?;
                 let Authorized { grants, account } =
                     self.auth.permit(caller, |grants| grants.permit_command(op)).await?;
-                if !grants.is_unrestricted() {
+                if !grants.has_all_keys() {
                     for lease in op.leases() {
                         Box::pin(self.auth.permit_lease(&grants, lease)).await?;
                     }

@@ -208,7 +208,7 @@ impl Leases {
             return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
         }
         let granted_at = || self.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
-        if !authorized.grants.is_unrestricted() && granted_at().is_none() {
+        if !authorized.grants.has_all_keys() && granted_at().is_none() {
             // The leader checks no rights, and this node may lack the keys of the lease. A longer wait would cost
             // the holder its lease.
             let _ =

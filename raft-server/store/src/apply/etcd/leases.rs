@@ -100,7 +100,7 @@ pub(super) fn expire(
 
 /// Whoever attaches a key to a lease, or revokes it, must be permitted to write all its keys.
 pub(super) fn permit_keys(store: &mut Store, op: &Op, grants: &Grants) -> Result<(), CallError> {
-    if grants.is_unrestricted() {
+    if grants.has_all_keys() {
         return Ok(());
     }
     let leases = op.leases();
