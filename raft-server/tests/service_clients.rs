@@ -35,7 +35,11 @@ impl Site {
     }
 
     fn https(&self, cluster: ClusterId, name: &str) -> Https {
-        let files = self.issue(name, &PeerIdentity::Client { cluster, name: name.into() });
+        self.https_as(name, &PeerIdentity::Client { cluster, name: name.into() })
+    }
+
+    fn https_as(&self, stem: &str, holder: &PeerIdentity) -> Https {
+        let files = self.issue(stem, holder);
         let mut roots = rustls::RootCertStore::empty();
         roots
             .add_parsable_certificates(CertificateDer::pem_file_iter(&files.ca).unwrap().flatten());
@@ -135,6 +139,17 @@ async fn json_command_is_executed_once_and_each_error_says_whether_it_had_an_eff
     fails(web.post("queries", future).await, "503 unavailable none", "too old");
     let foreign = json!({ "query": 1, "at_least": "0000000000000007-1" });
     fails(web.post("queries", foreign).await, "409 other_history none", "restored");
+}
+
+#[tokio::test]
+async fn certificate_of_a_node_opens_the_json_port_only_for_a_member() {
+    let site = Site::new();
+    let _running = site.serve_json(service(), "").await;
+    let [member, other] = [1, 2].map(|node| {
+        site.https_as("holder", &PeerIdentity::Node { cluster: CLUSTER, node: NodeId(node) })
+    });
+    member.ok("sessions", json!({})).await;
+    other.send(&format!("POST /v1/sessions HTTP/1.1\r\n{JSON}"), &[]).await.unwrap_err();
 }
 
 #[tokio::test]

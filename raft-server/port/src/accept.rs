@@ -143,6 +143,9 @@ async fn serve(
     let buffers = context.buffers.of(&connection);
     let served = tokio::select! {
         biased;
+        refused = context.subject.until_refused(context.config.node, identity.node()) => {
+            Err(ConnectionError::Certificate(refused.to_string()))
+        }
         served =
             connection::serve(&connection, &identity, context, &*application, buffers.sizes, stop) => served,
         reason = context.config.tls.until_refused(&connection) => {

@@ -5,6 +5,7 @@
 
 mod accept;
 pub mod admin;
+mod admission;
 mod advice;
 pub mod budgets;
 mod buffers;
@@ -29,6 +30,7 @@ mod subject;
 pub mod timing;
 mod typed;
 
+pub use admission::{Admission, NotAMember};
 pub use calls::CallHandler;
 pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,

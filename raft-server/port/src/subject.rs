@@ -1,6 +1,6 @@
 //! What a port administers: one node, or the groups of a host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -8,8 +8,10 @@ use futures_util::future::BoxFuture;
 use raft_core::{GroupId, NodeId};
 use raft_server_node::NodeHandle;
 use raft_server_protocol::wire::{HostCall, Reply};
+use tokio::sync::watch;
 
 use crate::admin::{Administration, Saves};
+use crate::admission::{NotAMember, until_no_peer};
 use crate::config::{MemberAddresses, PortConfig};
 
 /// A host of many groups, as [its port](crate::Port::of_host) needs it. No method may block.
@@ -19,6 +21,9 @@ pub trait ServedHost: fmt::Debug + Send + Sync {
 
     /// The client addresses of the hosts.
     fn addresses(&self) -> BTreeMap<NodeId, String>;
+
+    /// The other hosts whose certificates open the port, now and after each change.
+    fn peers(&self) -> watch::Receiver<BTreeSet<NodeId>>;
 
     /// The reply to the call `Overview`.
     fn overview(&self) -> BoxFuture<'_, Reply>;
@@ -59,6 +64,14 @@ impl Subject {
             ))
         });
         Selected { group, admin }
+    }
+
+    /// As [`Admission::until_refused`](crate::Admission::until_refused), at the port of `own`.
+    pub(crate) async fn until_refused(&self, own: NodeId, holder: Option<NodeId>) -> NotAMember {
+        match self {
+            Self::Node(admin) => admin.admission.until_refused(holder).await,
+            Self::Host(host, _) => until_no_peer(own, host.peers(), holder).await,
+        }
     }
 
     /// Where a client may turn in place of this port.

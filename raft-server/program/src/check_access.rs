@@ -3,9 +3,13 @@
 use raft_server_operations::certificates::administrator;
 use raft_server_operations::config::{ClientIdentity, Config, EtcdSecurity};
 
+const ONLY_MEMBERS: &str =
+    "the certificate of a node opens the client ports only while that node is a member";
+
 /// The rules that the settings do not show.
 pub(crate) fn notes(config: &Config) -> Vec<String> {
-    without_roles(config).into_iter().chain(shared_lists(config)).collect()
+    let of_nodes = names_clients(config).then(|| ONLY_MEMBERS.to_owned());
+    without_roles(config).into_iter().chain(of_nodes).chain(shared_lists(config)).collect()
 }
 
 /// Whether a port names its clients by the certificates of the cluster.

@@ -293,6 +293,20 @@ async fn hosts_administer_without_roles_and_roles_replace_the_default() {
 }
 
 #[tokio::test]
+async fn certificate_of_a_host_opens_the_port_until_it_is_in_no_group_and_unlisted() {
+    let site = Site::new(2).await;
+    let endpoint = site.ports[0].address().to_string();
+    let tls = TlsIdentity::load(&site.files("node/2")).unwrap();
+    let client = Client::new(ClientConfig::new(vec![endpoint.clone()], tls)).unwrap();
+    until(async || client.overview(&endpoint).await, Result::is_ok).await.unwrap();
+    site.host(1).set_peers(Vec::new());
+    let is_refused = |it: &Result<String, Error>| {
+        it.as_ref().is_err_and(|error| error.to_string().contains("node 2 is not a member"))
+    };
+    until(async || client.overview(&endpoint).await, is_refused).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn request_for_a_group_is_not_sent_to_a_single_node() {
     let site = Site::new(1).await;
     site.create(&[1], 0..1).await;

@@ -55,7 +55,7 @@ pub fn name_of(holder: &PeerIdentity) -> String {
 }
 
 /// Whether the holder of a certificate may administer a cluster without roles: the client with the name `administrator`, and
-/// the nodes. Every other client may only read and write.
+/// the nodes, of which a port admits only members. Every other client may only read and write.
 #[must_use]
 pub fn administers_without_roles(holder: &PeerIdentity, administrator: &str) -> bool {
     match holder {

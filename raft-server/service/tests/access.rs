@@ -96,7 +96,7 @@ async fn respond_to(client: &mut RawClient, command: Command) -> ResponseBody {
 /// secret.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_does_not_receive_the_output_of_another_one() {
-    let node = node_with(vec![role("admin", "a/"), role("node/2", "b/")]).await;
+    let node = node_with(vec![role("admin", "a/"), role("node/1", "b/")]).await;
     within(node.client().put(put("a/1"))).await.unwrap();
     let mut owner = node.raw_client().await;
     let opened = respond_to(&mut owner, Command::without_session(Op::OpenSession)).await;
@@ -113,11 +113,11 @@ async fn client_does_not_receive_the_output_of_another_one() {
         panic!("{written:?}")
     };
 
-    let (mut other, _) = RawClient::open(node.api.address(), &node.issuer.node(2)).await;
+    let (mut other, _) = RawClient::open(node.api.address(), &node.issuer.node(1)).await;
     let refused = respond_to(&mut other, Command { session: last, op: write("b/1") }).await;
     let ResponseBody::Refused(Refusal::Invalid { reason }) = refused else { panic!("{refused:?}") };
     assert!(
-        reason.contains("client `node/2` lacks the right `read` for the key `a/1`"),
+        reason.contains("client `node/1` lacks the right `read` for the key `a/1`"),
         "{reason}"
     );
 }

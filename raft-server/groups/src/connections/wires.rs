@@ -1,6 +1,6 @@
 //! The sending side of the transport.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
@@ -9,7 +9,7 @@ use raft_core::ports::{
     StorageFailure, Transport,
 };
 use raft_core::{GroupId, Identity, LogIndex, NodeId};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::notes::{Frames, Note};
@@ -32,6 +32,8 @@ pub(crate) struct Wires {
     transfer_calls: Mutex<()>,
     /// The peers that refuse this host, with their reasons.
     pub(crate) refusals: Mutex<BTreeMap<NodeId, String>>,
+    /// The hosts that the transport admits.
+    pub(crate) admitted: watch::Sender<BTreeSet<NodeId>>,
 }
 
 struct State {
@@ -71,6 +73,7 @@ impl Wires {
             state: Mutex::new(state),
             transfer_calls,
             refusals,
+            admitted: watch::Sender::default(),
         }
     }
 
@@ -110,6 +113,7 @@ impl Wires {
             let version = Some(LogIndex::ZERO);
             let versions = MembershipVersions::in_force(version).with_committed(version);
             transport.set_peers_of(peers, versions.without_outsiders());
+            self.admitted.send_replace(peers.iter().map(|peer| peer.node).collect());
         }
         self.windows.flush(&**transport);
         let frames = self.state().frames.take_due(Instant::now());

@@ -1,5 +1,6 @@
 //! The calls with which an operator drains, decommissions and observes a host.
 
+mod access;
 mod decommission;
 mod drain;
 mod may_stop;

@@ -1,6 +1,6 @@
 //! The host behind both ports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -161,6 +161,10 @@ impl ServedHost for WatchedHost {
 
     fn addresses(&self) -> BTreeMap<NodeId, String> {
         self.addresses.borrow().clone()
+    }
+
+    fn peers(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.host.peers()
     }
 
     fn overview(&self) -> BoxFuture<'_, Reply> {

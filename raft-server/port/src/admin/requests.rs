@@ -17,6 +17,7 @@ use super::refusals::{for_client, invalid};
 use super::saves::{SAVE_PART_BYTES, Saves};
 use super::settings;
 use super::status::status;
+use crate::admission::Admission;
 use crate::budgets::ConnectionBudget;
 use crate::config::PortConfig;
 use crate::in_flight::ChargedResponse;
@@ -31,13 +32,21 @@ pub struct Administration {
     pub members: Members,
     pub(crate) node: NodeHandle,
     pub(crate) saves: Saves,
+    pub(crate) admission: Admission,
 }
 
 impl Administration {
     /// Another port of the node may share `saves`.
     #[must_use]
     pub fn new(config: PortConfig, node: NodeHandle, saves: Saves) -> Self {
-        Self { members: Members::new(&node, config.members.clone()), config, node, saves }
+        let admission = Admission::new(node.clone(), config.members.keys().copied());
+        Self {
+            members: Members::new(&node, config.members.clone()),
+            config,
+            node,
+            saves,
+            admission,
+        }
     }
 
     /// Serves a request that is not about keys.
@@ -61,6 +70,9 @@ impl Administration {
                 ResponseBody::Membership(members.report(&node.status().await))
             }
             RequestBody::ChangeMembership { change, if_version } => {
+                let is_own =
+                    matches!(change, MemberChange::Remove { node } if client.node() == Some(*node));
+                let _kept_open = is_own.then(|| self.admission.during_own_removal());
                 self.change_membership(change.clone(), *if_version).await
             }
             RequestBody::Settings => ResponseBody::Settings(settings::report(node).await),

@@ -15,6 +15,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use raft_core::NodeId;
 use raft_server_store::access::Grants;
 use raft_transport_quic::tls::{
     ClientCertificates, PeerIdentity, TcpCertificate, chain_not_after, common_name,
@@ -160,7 +161,8 @@ async fn serve(
         Err(_) => return log_refusal(&port, from, &"the TLS handshake takes too long"),
     };
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    let grants = match grants(&port.config, chain.first().map(|own| &own[..])) {
+    let presented = chain.first().map(|own| &own[..]);
+    let grants = match grants(&port.config, presented) {
         Ok(grants) => grants,
         Err(reason) => return log_refusal(&port, from, &reason),
     };
@@ -175,6 +177,9 @@ async fn serve(
     let reconnect_after = left.and_then(|left| left.checked_sub(RECONNECT_BEFORE_EXPIRY));
     tokio::select! {
         biased;
+        reason = port.admission.until_refused(node_in(&port.config, presented)) => {
+            log_refusal(&port, from, &reason);
+        }
         () = serve_http(stream, peer, reconnect_after) => {}
         reason = certificate.until_client_refused(&chain), if !chain.is_empty() => {
             log_refusal(&port, from, &reason);
@@ -205,6 +210,12 @@ fn grants(config: &EtcdApiConfig, certificate: Option<&[u8]>) -> Result<Grants, 
         }
     };
     Ok(name.map_or_else(|| access.grants_without_certificate(), |it| access.grants_by_name(it)))
+}
+
+/// The node of this cluster that a certificate names, whichever part of it names the client.
+fn node_in(config: &EtcdApiConfig, certificate: Option<&[u8]>) -> Option<NodeId> {
+    let holder = PeerIdentity::from_certificate(certificate?).ok()?;
+    holder.node().filter(|_| holder.cluster() == config.clients.cluster)
 }
 
 /// Why a handshake has failed, and what an operator can do.

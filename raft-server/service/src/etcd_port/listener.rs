@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_inline_tasks::{allow_inline_polls, inline};
+use raft_server_port::Admission;
 use raft_server_port::budgets::ByIdentity;
 use raft_transport_quic::LogLimit;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -96,6 +97,10 @@ impl EtcdApi {
         // So that the metrics exist before the first call.
         services.parts.replica.method_counters(routes::PATHS);
         let port = Arc::new(Port {
+            admission: Admission::new(
+                services.parts.node.clone(),
+                config.clients.members.keys().copied(),
+            ),
             calls: ByIdentity::new(CALLS_MAX),
             refusal_log: LogLimit::default(),
             stopping: watch::Sender::new(false),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use raft_server_port::Admission;
 use raft_server_port::budgets::{Budget, ByIdentity, ConnectionBudget};
 use raft_transport_quic::LogLimit;
 use tokio::sync::watch;
@@ -15,6 +16,7 @@ use crate::service::{Caller, Parts};
 pub(super) struct Port {
     pub(super) config: EtcdApiConfig,
     pub(super) services: Arc<Parts>,
+    pub(super) admission: Admission,
     pub(super) calls: ByIdentity,
     pub(super) refusal_log: LogLimit,
     /// Becomes true when the port closes. Each connection has a receiver.

@@ -45,3 +45,16 @@ fn without_roles_an_application_reads_and_writes_and_does_not_administer() {
     let refused = post("client-web/client", "maintenance/snapshot", "{}");
     assert!(refused.contains("permission denied"), "{refused}");
 }
+
+#[test]
+fn certificate_of_a_node_that_is_no_member_does_not_open_the_etcd_port() {
+    for flags in ["", "--client-identity common-name"] {
+        let mut directory = Directory::init("--nodes 127.0.0.1");
+        directory.succeed("cert node 2");
+        directory.serve(1, &format!("--bootstrap {flags}"));
+        directory.succeed("put a 1 --timeout 20");
+        assert!(directory.metrics_for("node-1/node").contains("raft_tls_"));
+        assert_eq!(directory.metrics_for("node-2/node"), "");
+        directory.until_logged(1, "node 2 is not a member");
+    }
+}

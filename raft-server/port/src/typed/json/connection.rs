@@ -143,6 +143,9 @@ async fn serve<M: RequestTypes>(
     };
     tokio::select! {
         biased;
+        reason = client.port.admin.admission.until_refused(client.identity.node()) => {
+            tracing::warn!(target: TARGET, %from, client = client.name, %reason, "closing a client's connection");
+        }
         reason = client.port.admin.config.tls.until_client_refused(&chain) => {
             tracing::warn!(target: TARGET, %from, client = client.name, reason, "closing a client's connection");
         }
