@@ -128,7 +128,12 @@ impl Site {
     }
 
     /// Those of two founders. The second one has these ports.
-    fn pair(&self, kind: ProgramKind, further: &str, ports: &LoopbackPorts) -> [Config; 2] {
+    pub(super) fn pair(
+        &self,
+        kind: ProgramKind,
+        further: &str,
+        ports: &LoopbackPorts,
+    ) -> [Config; 2] {
         let mut first = self.config(kind, further).unwrap();
         let [peer, client] = Vec::from_iter(ports.udp())[..] else { panic!("two ports") };
         first.members.push(format!("2={peer}/{client}").parse().unwrap());
@@ -152,9 +157,12 @@ impl Site {
     }
 
     pub(super) fn client<M: RequestTypes>(&self, name: &str) -> TypedClient<M> {
+        self.client_at(name, self.address())
+    }
+
+    pub(super) fn client_at<M: RequestTypes>(&self, name: &str, address: String) -> TypedClient<M> {
         let files = self.issue(name, &PeerIdentity::Client { cluster: CLUSTER, name: name.into() });
-        let mut config =
-            ClientConfig::new(vec![self.address()], TlsIdentity::load(&files).unwrap());
+        let mut config = ClientConfig::new(vec![address], TlsIdentity::load(&files).unwrap());
         config.timeout = Duration::from_secs(60);
         TypedClient::new(Client::new(config).unwrap())
     }

@@ -11,7 +11,10 @@ use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
 use raft_core::{ClusterId, NodeId};
 use raft_server::HistoryId;
-use raft_server::service::{Action, Error, Running, Service};
+use raft_server::kv::protocol::MemberChange;
+use raft_server::loopback_ports::LoopbackPorts;
+use raft_server::service::config::ProgramKind;
+use raft_server::service::{Action, Error, Role, Running, Service, Surroundings};
 use raft_server::typed::InMemory;
 use raft_transport_quic::tls::PeerIdentity;
 use raft_transport_quic::tls::issuer::Template;
@@ -50,8 +53,8 @@ impl Site {
         Https(Arc::new(config).into(), self.ports.tcp().next().unwrap())
     }
 
-    async fn serve_json(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
-        // A client over TCP checks the host name of the node.
+    /// A client over TCP checks the host name of the node.
+    fn certify_localhost(&self) {
         let authority = Template::cluster_authority("nodes").self_signed().unwrap();
         let path = |name| self.directory.path().join(name);
         std::fs::write(
@@ -64,6 +67,10 @@ impl Site {
         let node = node.host_name("localhost").signed_by(&authority.into_issuer()).unwrap();
         std::fs::write(path("node.pem"), node.pem()).unwrap();
         std::fs::write(path("node.key"), node.key_pem()).unwrap();
+    }
+
+    async fn serve_json(&self, service: Service<InMemory<Sum>>, further: &str) -> Running {
+        self.certify_localhost();
         let running = self.start(service, &(self.json_setting() + further)).await;
         while running.node.open_session("test").await.is_err() {
             running.node.leading().await.unwrap();
@@ -150,6 +157,34 @@ async fn certificate_of_a_node_opens_the_json_port_only_for_a_member() {
     });
     member.ok("sessions", json!({})).await;
     other.send(&format!("POST /v1/sessions HTTP/1.1\r\n{JSON}"), &[]).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn service_that_joins_without_roles_serves_neither_port() {
+    let (site, ports) = (Site::new(), LoopbackPorts::reserve(2, 0).unwrap());
+    site.certify_localhost();
+    let [mut joining, _] = site.pair(ProgramKind::Typed, &site.json_setting(), &ports);
+    let [_, mut founder] = site.pair(ProgramKind::Typed, "", &ports);
+    let mut role = Role::default();
+    (role.clients, role.administer) = (vec!["admin".to_owned()], true);
+    (joining.bootstrap, founder.roles) = (false, vec![role]);
+    let added = founder.members.remove(0);
+    let address = founder.members[0].client.clone();
+    let _founder = service().start(founder, Surroundings::default()).await.unwrap();
+    let joined = service().start(joining, Surroundings::default()).await.unwrap();
+    let add = MemberChange::Add {
+        node: NodeId(1),
+        peer_address: added.peer,
+        client_address: added.client,
+        incarnation: None,
+    };
+    let admin = site.client_at::<Sum>("admin", address);
+    admin.client().change_membership(add, None).await.unwrap();
+    joined.node.wait_for_leader(Duration::from_secs(60)).await.unwrap();
+
+    let response = site.https(CLUSTER, "web").post("queries", json!({ "query": 1 })).await;
+    fails(response, "503 unavailable none", "it has joined without roles");
+    refused(site.client::<Sum>("web").read(&1).await, "lacks the right `query`");
 }
 
 #[tokio::test]

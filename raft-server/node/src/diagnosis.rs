@@ -27,6 +27,7 @@ pub(crate) fn findings(shared: &Shared, vitals: &Vitals) -> Vec<HostFinding> {
     found.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
     let history = shared.history.get();
     found.extend(repairs(&history).map(HostFinding::Problem));
+    found.extend(roles(&history).map(HostFinding::Problem));
     // A repair needs no operator, or says itself what one has to do.
     found.extend(exclusion(shared).filter(|_| history.repair.is_none()).map(HostFinding::Excluded));
     if let Some(view) = &shared.managed {
@@ -124,6 +125,11 @@ fn repairs(history: &HistoryStatus) -> impl Iterator<Item = Problem> {
         let text = format!("node {node} is not repaired: {obstacle}");
         Problem::about(node, ProblemKind::RepairBlocked, text)
     }))
+}
+
+fn roles(HistoryStatus { roles, .. }: &HistoryStatus) -> Option<Problem> {
+    let kind = if roles.is_lacking() { ProblemKind::LacksRoles } else { ProblemKind::RolesDiffer };
+    roles.is_problem().then(|| Problem::new(kind, roles.to_string()))
 }
 
 /// A follower that sleeps keeps its leader while its host is cut off from all others.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_storage::MemLogStore;
 
 use crate::builder::NodeBuilder;
-use crate::history::{HistoryId, Origin};
+use crate::history::{HistoryId, Origin, RolesStanding, StatedRoles};
 use crate::life::hash;
 use crate::witness::NoState;
 
@@ -51,6 +51,15 @@ impl NodeBuilder {
     #[must_use]
     pub const fn allow_rollback(mut self, allows: bool) -> Self {
         self.life.allows_rollback = allows;
+        self
+    }
+
+    /// Tells the other members which roles the clients of this node have, and compares theirs. A difference is a
+    /// [problem](crate::NodeHandle::problems). `standing` is the last one in [`HistoryStatus::roles`](crate::HistoryStatus::roles),
+    /// and [`Joining`](RolesStanding::Joining) for a new node that is no founder.
+    #[must_use]
+    pub const fn state_roles(mut self, roles: StatedRoles, standing: RolesStanding) -> Self {
+        self.life.roles = Some((roles, standing));
         self
     }
 

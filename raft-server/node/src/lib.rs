@@ -146,6 +146,7 @@ pub use history::{
     Agreement, Conflict, HistoryId, HistoryStatus, LeftBehind, Origin, Removal, RepairObstacle,
     RepairState, ReplacedState, Retirement, Yielded,
 };
+pub use history::{RolesStanding, RolesStatus, StatedRoles};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use life::has_other_token;
 pub use mailbox::{PromptApply, QueueLimits};

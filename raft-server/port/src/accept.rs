@@ -12,6 +12,7 @@ use tracing::{debug, warn};
 use super::connection::{self, Application};
 use super::context::{ConnectionSlot, Context};
 use super::error::ConnectionError;
+use super::status_only::StatusOnly;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client_api::accept";
@@ -141,13 +142,25 @@ async fn serve(
     let from = connection.remote_address();
     debug!(target: TARGET, %from, client = %identity, "a client connected");
     let buffers = context.buffers.of(&connection);
+    let admin = context.subject.node();
+    let status_only = admin
+        .and_then(|admin| Some(StatusOnly { admin, reason: admin.admission.lack_of_roles()? }));
+    let application: &dyn Application = match &status_only {
+        Some(status_only) => status_only,
+        None => &*application,
+    };
+    let until_other_application = async {
+        let Some(admin) = admin else { return std::future::pending().await };
+        admin.admission.until_lack_of_roles_is(status_only.is_none()).await;
+    };
     let served = tokio::select! {
         biased;
+        () = until_other_application => Err(ConnectionError::Roles),
         refused = context.subject.until_refused(context.config.node, identity.node()) => {
             Err(ConnectionError::Certificate(refused.to_string()))
         }
         served =
-            connection::serve(&connection, &identity, context, &*application, buffers.sizes, stop) => served,
+            connection::serve(&connection, &identity, context, application, buffers.sizes, stop) => served,
         reason = context.config.tls.until_refused(&connection) => {
             Err(ConnectionError::Certificate(reason))
         }

@@ -1,4 +1,4 @@
-//! Which certificates of nodes open a client port.
+//! Which certificates of nodes open a client port, and whether the port serves clients at all.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -47,6 +47,20 @@ impl Admission {
             Box::pin(self.until_removed(holder)).await;
         }
         NotAMember(holder)
+    }
+
+    /// Why this node serves no clients, if it has joined without the roles of its peers.
+    #[must_use]
+    pub fn lack_of_roles(&self) -> Option<String> {
+        let history = self.node.history();
+        let roles = &history.borrow().roles;
+        roles.is_lacking().then(|| roles.to_string())
+    }
+
+    /// Waits until this node begins or ceases to lack roles. A connection that was opened before has to end then.
+    pub async fn until_lack_of_roles_is(&self, is_lacking: bool) {
+        // This handle keeps the sender.
+        let _ = self.node.history().wait_for(|it| it.roles.is_lacking() == is_lacking).await;
     }
 
     /// Keeps the connections of a member that removes itself open, so that it learns the outcome.

@@ -51,6 +51,8 @@ pub enum ConnectionError {
     RequestTimeout { bytes: usize },
     #[error("{0}")]
     Certificate(String),
+    #[error("this node has learned of the roles of its peers: connect again")]
+    Roles,
     #[error("the client does not read its responses")]
     WriteTimeout,
     #[error("the stream failed: {0}")]
@@ -80,7 +82,7 @@ impl ConnectionError {
             }
             Self::RequestTimeout { .. } | Self::WriteTimeout => CloseCode::Overloaded,
             Self::Certificate(_) => CloseCode::Certificate,
-            Self::Read(_) | Self::Write(_) => CloseCode::Shutdown,
+            Self::Roles | Self::Read(_) | Self::Write(_) => CloseCode::Shutdown,
         }
     }
 }

@@ -202,6 +202,9 @@ impl Client<'_> {
         if self.port.host.is_none() && self.port.rights.roles.is_empty() {
             return Err(Refusal::Invalid { reason: NO_ROLES.to_owned() });
         }
+        if let Some(reason) = self.port.host.as_ref().and_then(|host| host.lack_of_roles()) {
+            return Err(Refusal::Unreadable { reason });
+        }
         self.port.rights.check(self.identity, &name_of(self.identity), Right::Administer)
     }
 }

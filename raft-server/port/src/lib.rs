@@ -25,6 +25,7 @@ mod pings;
 pub mod probes;
 mod replies;
 mod rights;
+mod status_only;
 mod streams;
 mod subject;
 pub mod timing;

@@ -25,6 +25,9 @@ pub trait ServedHost: fmt::Debug + Send + Sync {
     /// The other hosts whose certificates open the port, now and after each change.
     fn peers(&self) -> watch::Receiver<BTreeSet<NodeId>>;
 
+    /// Why nobody may administer the host, if it has joined without the roles of its peers.
+    fn lack_of_roles(&self) -> Option<String>;
+
     /// The reply to the call `Overview`.
     fn overview(&self) -> BoxFuture<'_, Reply>;
 
@@ -64,6 +67,14 @@ impl Subject {
             ))
         });
         Selected { group, admin }
+    }
+
+    /// `None` for a host.
+    pub(crate) fn node(&self) -> Option<&Administration> {
+        match self {
+            Self::Node(admin) => Some(admin),
+            Self::Host(..) => None,
+        }
     }
 
     /// As [`Admission::until_refused`](crate::Admission::until_refused), at the port of `own`.

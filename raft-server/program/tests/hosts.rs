@@ -307,6 +307,20 @@ async fn certificate_of_a_host_opens_the_port_until_it_is_in_no_group_and_unlist
 }
 
 #[tokio::test]
+async fn new_host_without_the_roles_of_its_peers_is_not_administered() {
+    let site =
+        Site::with_roles(
+            2,
+            |node| if node == NodeId(1) { Vec::new() } else { administering("guest") },
+        )
+        .await;
+    site.page_with("/v1/overview", "the roles differ from those of node 1").await;
+    site.page_with("/v1/overview", "it has joined without roles").await;
+    let failure = site.outcome(ADMIN, "resume 1").await.unwrap_err();
+    assert!(failure.contains("it has joined without roles"), "{failure}");
+}
+
+#[tokio::test]
 async fn request_for_a_group_is_not_sent_to_a_single_node() {
     let site = Site::new(1).await;
     site.create(&[1], 0..1).await;

@@ -1,5 +1,8 @@
 //! Roles: rights, and the clients that have them.
 
+use std::collections::BTreeSet;
+
+use raft_core::ports::BootstrapFingerprint;
 use raft_transport_quic::tls::PeerIdentity;
 
 /// The client that may administer a cluster without roles. `init` issues its certificate.
@@ -46,6 +49,25 @@ impl Role {
     }
 }
 
+/// A digest of the rights that roles grant, the same in every release; `None` without roles. The order and the grouping of the
+/// roles do not count.
+#[must_use]
+pub fn digest(roles: &[Role]) -> Option<u64> {
+    let mut rights = BTreeSet::new();
+    for role in roles {
+        let flags =
+            [("administer", role.administer), ("query", role.query), ("command", role.command)];
+        for client in &role.clients {
+            rights.extend(role.read.iter().map(|prefix| [client, "read", prefix]));
+            rights.extend(role.write.iter().map(|prefix| [client, "write", prefix]));
+            rights.extend(flags.iter().filter(|it| it.1).map(|it| [client, it.0, ""]));
+        }
+    }
+    // No text has the byte 0xff.
+    let add = |digest: BootstrapFingerprint, text: &str| digest.with(text.as_bytes()).with(&[0xff]);
+    (!roles.is_empty()).then(|| rights.into_iter().flatten().fold(BootstrapFingerprint(1), add).0)
+}
+
 /// The name of a certificate's holder in roles.
 pub fn name_of(holder: &PeerIdentity) -> String {
     match holder {
@@ -61,5 +83,26 @@ pub fn administers_without_roles(holder: &PeerIdentity, administrator: &str) -> 
     match holder {
         PeerIdentity::Client { name, .. } => name == administrator,
         PeerIdentity::Node { .. } => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(clients: &[&str], prefixes: &[&str]) -> Role {
+        let texts = |texts: &[&str]| texts.iter().copied().map(str::to_owned).collect();
+        Role { clients: texts(clients), read: texts(prefixes), ..Role::default() }
+    }
+
+    #[test]
+    fn digest_depends_on_the_rights_and_not_on_their_grouping() {
+        let together = digest(&[reading(&["a", "b"], &["x"])]);
+        assert_eq!(digest(&[reading(&["b"], &["x"]), reading(&["a"], &["x", "x"])]), together);
+        let administering = Role { administer: true, ..reading(&["a", "b"], &["x"]) };
+        for other in [reading(&["a"], &["x"]), reading(&["a", "b"], &[""]), administering] {
+            assert_ne!(digest(&[other]), together);
+        }
+        assert_eq!(digest(&[]), None);
     }
 }

@@ -40,6 +40,7 @@ mod recordings;
 mod recover;
 mod removed_node;
 mod repeated_recovery;
+mod roles;
 mod self_repair;
 mod sessions;
 mod settings;

@@ -199,6 +199,7 @@ impl HostInbox {
                 self.unknown.shard_port().iter().for_each(|it| it.on_note(from, &note))
             }
             Note::Space(level) => watcher.peer_space.on_stated(from, level),
+            Note::Roles(roles) => watcher.wires.on_roles(from, roles),
             Note::Probe(group) => self.on_probe(watcher, from, group),
             Note::Runs(group, applied) => {
                 watcher.slots.on_answer(group, from, |it| it.applied = applied);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerRefusal};
 use raft_core::{GroupId, Incarnation, LogIndex, NodeId};
+use raft_server_node::StatedRoles;
 use raft_server_node::hosted::SpaceLevel;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -51,6 +52,8 @@ pub(crate) enum Note {
     Runs(GroupId, LogIndex),
     /// The sender has this committed entry in its log. It precedes each `Runs`.
     Stored(GroupId, LogIndex),
+    /// The roles at the sender's port for operators.
+    Roles(StatedRoles),
 }
 
 /// The host messages that wait for the transport, by peer.
@@ -109,7 +112,7 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    fn samples() -> [(Note, &'static [u8]); 12] {
+    fn samples() -> [(Note, &'static [u8]); 13] {
         let (group, point) = (GroupId(7), SleepPoint { term: Term(2), last: LogIndex(9) });
         let beacon =
             Beacon { hears_you: true, connected: vec![PEER], leading: 5, followed: vec![6] };
@@ -126,6 +129,7 @@ mod tests {
             (Note::Probe(group), &[11, 7]),
             (Note::Runs(group, LogIndex(9)), &[12, 7, 9]),
             (Note::Stored(group, LogIndex(9)), &[13, 7, 9]),
+            (Note::Roles(StatedRoles::Digest(5)), &[14, 1, 5]),
         ]
     }
 

@@ -9,6 +9,7 @@ use raft_core::ports::{
     StorageFailure, Transport,
 };
 use raft_core::{GroupId, Identity, LogIndex, NodeId};
+use raft_server_node::StatedRoles;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -34,6 +35,8 @@ pub(crate) struct Wires {
     pub(crate) refusals: Mutex<BTreeMap<NodeId, String>>,
     /// The hosts that the transport admits.
     pub(crate) admitted: watch::Sender<BTreeSet<NodeId>>,
+    /// What these hosts have last stated.
+    pub(crate) peer_roles: Mutex<BTreeMap<NodeId, StatedRoles>>,
 }
 
 struct State {
@@ -74,6 +77,7 @@ impl Wires {
             transfer_calls,
             refusals,
             admitted: watch::Sender::default(),
+            peer_roles: Mutex::default(),
         }
     }
 
@@ -82,6 +86,19 @@ impl Wires {
         self.state().frames.push(to, note)?;
         self.due.notify_one();
         Ok(())
+    }
+
+    /// Tells every peer the roles at the port for operators.
+    pub(crate) fn state_roles(&self, roles: StatedRoles) {
+        let peers = self.admitted.borrow().clone();
+        for peer in peers {
+            // The port repeats it.
+            let _ = self.send_note(peer, &Note::Roles(roles));
+        }
+    }
+
+    pub(super) fn on_roles(&self, from: NodeId, roles: StatedRoles) {
+        lock(&self.peer_roles).insert(from, roles);
     }
 
     pub(crate) fn list_peers(&self, peers: Vec<PeerAddress>) {
@@ -114,6 +131,7 @@ impl Wires {
             let versions = MembershipVersions::in_force(version).with_committed(version);
             transport.set_peers_of(peers, versions.without_outsiders());
             self.admitted.send_replace(peers.iter().map(|peer| peer.node).collect());
+            lock(&self.peer_roles).retain(|node, _| peers.iter().any(|peer| peer.node == *node));
         }
         self.windows.flush(&**transport);
         let frames = self.state().frames.take_due(Instant::now());

@@ -50,7 +50,7 @@ impl Driver {
             Health::Stalled
         } else if self.is_low_on_space() && self.has_timers() {
             Health::LowOnSpace
-        } else if self.shared.is_impaired.load(Ordering::Acquire) {
+        } else if self.shared.is_impaired.load(Ordering::Acquire) || self.life.lacks_roles() {
             Health::Impaired
         } else {
             Health::Healthy

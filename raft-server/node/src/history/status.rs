@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::record::{Agreement, HistoryId};
 use super::repair::{RepairObstacle, RepairState};
+use super::roles::RolesStatus;
 
 /// The history of a node, and its place in it ([`NodeHandle::history`](crate::NodeHandle::history)).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -37,6 +38,9 @@ pub struct HistoryStatus {
     /// At a leader with self-repair: the members whose repairs do not go on. Alert on it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub blocked_repairs: BTreeMap<NodeId, RepairObstacle>,
+    /// How the [roles that it states](crate::NodeBuilder::state_roles) compare with those of the other members.
+    #[serde(skip)]
+    pub roles: RolesStatus,
 }
 
 /// Why two nodes exchange neither entries nor votes. Displayed with what to do.

@@ -17,6 +17,8 @@ use crate::history::{Origin, Retirement};
 
 /// A peer of an earlier release is asked again after so many election timeouts. After an upgrade it asks by itself.
 const EARLIER_RELEASE_PAUSE: u32 = 100;
+/// A member is asked for its roles again after so many.
+const ROLES_PAUSE: u32 = 4;
 
 impl Life {
     /// Takes a message of a peer, and returns what the core gets now.
@@ -156,6 +158,22 @@ impl Life {
     /// Whether the host messages of a peer are dropped.
     pub(crate) fn refuses(&self, peer: NodeId) -> bool {
         self.gate.get(peer).is_some_and(|peer| peer.conflict(self.own.is_strict).is_some())
+    }
+
+    /// Whether this node must serve no clients, because it has joined without the roles of its peers.
+    pub(crate) fn lacks_roles(&self) -> bool {
+        self.roles.as_ref().is_some_and(|it| it.status.is_lacking())
+    }
+
+    /// Asks the members whose roles are unknown or differ, if that is due.
+    pub(super) fn ask_for_roles(&mut self, around: Surroundings<'_>) {
+        let Some(roles) = &mut self.roles else { return };
+        if around.now >= roles.asks_at && self.has_history && around.core.leader().is_some() {
+            let pause = around.core.election_timeout_min();
+            roles.asks_at = around.now.after(pause.saturating_mul(ROLES_PAUSE));
+            let members = roles.members_to_ask(&self.own, &self.gate);
+            self.ask_each(members, pause, around);
+        }
     }
 
     pub(super) fn ask_each(

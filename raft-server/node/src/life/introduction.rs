@@ -9,8 +9,8 @@ use raft_core::{
 use serde::{Deserialize, Serialize};
 
 use super::repair_request::RepairNotes;
-use crate::history::Origin;
 use crate::history::record::History;
+use crate::history::{Origin, StatedRoles};
 
 /// No leader has this term, so a core ignores commands that are forwarded in it, and rejects appends.
 const NO_TERM: Term = Term(0);
@@ -26,9 +26,12 @@ pub(super) struct Introduction {
     /// Whether the sender has found a conflict with the receiver.
     pub(super) refuses: bool,
     pub(super) wants_answer: bool,
-    /// Appended, unless it is empty.
+    /// Appended, unless it is empty and nothing follows.
     #[serde(skip)]
     pub(super) repair: RepairNotes,
+    /// Appended, if the sender states its roles.
+    #[serde(skip)]
+    pub(super) roles: Option<StatedRoles>,
 }
 
 /// A node and its history.
@@ -52,7 +55,7 @@ pub(super) struct Description {
     pub(super) first_state: Option<u64>,
     pub(super) supports: Vec<(String, u64)>,
     pub(super) is_witness: bool,
-    /// Appended after the notes on repairs, unless it is empty.
+    /// Appended after the roles, unless it is empty.
     #[serde(skip)]
     pub(super) additions: Additions,
 }
@@ -170,7 +173,9 @@ impl Kind {
 impl Introduction {
     pub(super) fn encode(&self) -> Bytes {
         let encoded = if self.sender.additions != Additions::default() {
-            postcard::to_allocvec(&(self, self.repair, &self.sender.additions))
+            postcard::to_allocvec(&(self, self.repair, self.roles, &self.sender.additions))
+        } else if self.roles.is_some() {
+            postcard::to_allocvec(&(self, self.repair, self.roles))
         } else if self.repair == RepairNotes::default() {
             postcard::to_allocvec(self)
         } else {
@@ -181,13 +186,13 @@ impl Introduction {
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let fits = bytes.len() <= raft_core::ports::INTRODUCTION_BYTES_MAX;
-        let (mut introduction, rest): (Self, _) =
+        let (introduction, rest): (Self, _) =
             fits.then(|| postcard::take_from_bytes(bytes).ok())??;
-        if let Ok((repair, rest)) = postcard::take_from_bytes(rest) {
-            introduction.repair = repair;
-            introduction.sender.additions = postcard::from_bytes(rest).unwrap_or_default();
-        }
-        Some(introduction)
+        let (repair, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let (roles, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let additions = postcard::from_bytes(rest).unwrap_or_default();
+        let sender = Description { additions, ..introduction.sender };
+        Some(Self { sender, repair, roles, ..introduction })
     }
 
     /// As the body of a message.
@@ -263,6 +268,7 @@ pub(super) mod tests {
             refuses: false,
             wants_answer: true,
             repair: RepairNotes::default(),
+            roles: None,
         }
     }
 
@@ -272,6 +278,14 @@ pub(super) mod tests {
         assert_eq!(founder(1).encode(), bytes);
         bytes.extend([9, 9]);
         assert_eq!(Introduction::decode(&bytes), Some(founder(1)));
+    }
+
+    #[test]
+    fn roles_follow_the_notes_of_a_repair() {
+        let stating = Introduction { roles: Some(StatedRoles::Digest(5)), ..founder(1) };
+        let bytes = [&founder(1).encode()[..], &[0, 0], &[1, 1, 5]].concat();
+        assert_eq!(stating.encode(), bytes);
+        assert_eq!(Introduction::decode(&bytes), Some(stating));
     }
 
     #[test]
@@ -306,6 +320,7 @@ pub(super) mod tests {
         let member = Some(Member { incarnation, address: Some(most) });
         longest.receiver =
             Regard { committed: Some(index), member, in_force: Some((index, incarnation)) };
+        longest.roles = Some(StatedRoles::Digest(most));
         longest.repair = RepairNotes {
             request: Some(Request::SetAside(most)),
             answer: Some(Answer::Agreed(Incarnation(most))),

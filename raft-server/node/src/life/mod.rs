@@ -19,6 +19,7 @@ mod porter;
 mod repair_request;
 mod repair_state;
 mod repairs;
+mod roles;
 mod search;
 mod standing;
 

@@ -17,6 +17,7 @@ use super::porter::{Briefing, Porter};
 use super::repair_request::Request;
 use super::repair_state;
 use super::repairs::Repairs;
+use super::roles::RoleComparison;
 use super::search::Search;
 use super::standing::{Judge, Standing};
 use crate::history::record::{Agreement, HistoryId};
@@ -43,6 +44,8 @@ pub(crate) struct Life {
     leading: Option<Leading>,
     /// `None` without self-repair.
     pub(super) repairs: Option<Box<Repairs>>,
+    /// `None` unless the node states its roles.
+    pub(super) roles: Option<Box<RoleComparison>>,
     search: Search,
     porter: Arc<Porter>,
     /// Messages that have waited for an introduction, and now go to the core.
@@ -81,6 +84,7 @@ impl Life {
         let life = Self {
             has_history: begins_history && !known.options.allows_rollback || own.is_strict,
             repairs: known.options.self_repair.map(|probation| Box::new(Repairs::new(probation))),
+            roles: known.options.roles.map(|roles| Box::new(RoleComparison::new(roles))),
             known,
             own,
             gate: Gate::default(),
@@ -160,6 +164,7 @@ impl Life {
         }
         // Followers exchange no messages, so nothing else would show that such a member is upgraded.
         self.ask_each(Vec::from_iter(self.members_without_upgrade()), CONFLICT_TIME, around);
+        self.ask_for_roles(around);
         let (is_simulated, managed) = (shared.is_simulated, shared.managed.as_deref());
         let view = View { core, own: &self.own, gate: &self.gate, now, is_simulated, managed };
         match self.leading.as_mut()?.next_duty(view)? {
@@ -401,6 +406,9 @@ impl Life {
         if own.description.is_established {
             self.listens_until = None;
         }
+        if let Some(roles) = &mut self.roles {
+            roles.weigh(&own, &self.gate, self.evidence.has_lost_data());
+        }
         self.brief_porter();
         self.publish(around);
     }
@@ -443,6 +451,7 @@ impl Life {
             agreements: committed.as_ref().map(Agreement::all_in).unwrap_or_default(),
             repair: repair_state::state_of(own, &self.gate),
             blocked_repairs: self.repairs.as_ref().map(|it| it.blocked.clone()).unwrap_or_default(),
+            roles: self.roles.as_ref().map(|it| it.status.clone()).unwrap_or_default(),
         };
         around.shared.history.send_if_modified(|known| {
             log_changes(known, &status);

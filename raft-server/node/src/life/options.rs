@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::error::StartError;
-use crate::history::Origin;
 use crate::history::record::HistoryId;
+use crate::history::{Origin, RolesStanding, StatedRoles};
 
 /// The names in an introduction, and the length of each.
 pub(super) const SUPPORTS_MAX: usize = 8;
@@ -23,6 +23,8 @@ pub(crate) struct LifeOptions {
     pub(crate) origin: Option<Origin>,
     pub(crate) allows_rollback: bool,
     pub(crate) campaigns_at_start: bool,
+    /// The roles that the node states, and its standing at the start.
+    pub(crate) roles: Option<(StatedRoles, RolesStanding)>,
     /// The probation, if the node has self-repair.
     pub(crate) self_repair: Option<Duration>,
     /// The history of the damaged data that the node stands in for.
@@ -40,6 +42,7 @@ impl Default for LifeOptions {
             origin,
             allows_rollback,
             campaigns_at_start: false,
+            roles: None,
             self_repair: None,
             stands_in: None,
         }

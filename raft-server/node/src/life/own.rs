@@ -9,7 +9,7 @@ use super::introduction::{Additions, Description, Introduction, Member, Position
 use super::options::LifeOptions;
 use super::repair_request::{Answer, RepairNotes, Request};
 use crate::history::record::{Agreement, EARLIER_MAX, HistoryId, Recorded};
-use crate::history::{Origin, replaced};
+use crate::history::{Origin, StatedRoles, replaced};
 
 /// The terms in the tail of an introduction.
 pub(super) const TAIL_MAX: usize = 8;
@@ -31,6 +31,7 @@ pub(super) struct Own {
     pub(super) committed: Option<(LogIndex, Arc<Membership>)>,
     pub(super) last_term: Term,
     pub(super) repair_request: Option<Request>,
+    roles: Option<StatedRoles>,
 }
 
 /// What a node knows beside its log.
@@ -106,6 +107,7 @@ impl Own {
             in_force: (version, membership),
             committed,
             last_term: core.last_log().term,
+            roles: options.roles.map(|(roles, _)| roles),
         }
     }
 
@@ -143,7 +145,15 @@ impl Own {
         let sender = self.description.clone();
         let answer = committed.and_then(|it| Answer::about(to, &it.1));
         let repair = RepairNotes { request: self.repair_request, answer };
-        Introduction { sender, position, receiver, refuses: false, wants_answer: false, repair }
+        Introduction {
+            sender,
+            position,
+            receiver,
+            refuses: false,
+            wants_answer: false,
+            repair,
+            roles: self.roles,
+        }
     }
 
     /// The histories that recoveries have replaced by that of this node, which may have no identity yet.

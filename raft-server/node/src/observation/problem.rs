@@ -47,6 +47,8 @@ pub enum ProblemKind {
     Diverged,
     /// Its certificate has expired.
     CertificateExpired,
+    /// It has joined without roles while its peers have roles, and serves no clients.
+    LacksRoles,
     /// Its disk has less free space than the reserve.
     LowOnSpace,
     /// Its log store makes no progress.
@@ -89,6 +91,8 @@ pub enum ProblemKind {
     SnapshotsFail,
     /// It is a witness, and its disk has no room for the log that it may have to keep.
     WitnessLacksRoom,
+    /// Another member gives its clients other roles.
+    RolesDiffer,
 }
 
 impl Problem {
@@ -122,6 +126,7 @@ impl ProblemKind {
                 | Self::Repairing
                 | Self::NotAdmitted
                 | Self::CertificateExpired
+                | Self::LacksRoles
                 | Self::NoLeader
                 | Self::EssentialTaskDown
                 | Self::CatchingUp
@@ -181,6 +186,7 @@ impl ProblemKind {
             Self::Repairing | Self::RepairBlocked => "repair",
             Self::WrongState | Self::Damaged | Self::Diverged | Self::Alarm => "state",
             Self::CertificateExpired => "certificate",
+            Self::LacksRoles | Self::RolesDiffer => "roles",
             Self::LowOnSpace | Self::DiskStalled => "disk",
             Self::WitnessLeads | Self::WitnessIsLearner | Self::WitnessLacksRoom => "witness",
             Self::OneFullCopy | Self::VoterSilent => "followers",

@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use raft_core::ports::BootstrapFingerprint;
 use raft_core::{Identity, LogId, LogIndex, MemberInfo, Membership, NodeId, Term};
+use raft_server_node::RolesStanding;
 use raft_storage::data_directory::{DirectoryError, IdentityFile, IdentityRecord, Stage};
 
 use super::member_directory::MemberDirectory;
@@ -28,6 +29,8 @@ const RECOVERED_AT: &str = "recovered_at";
 const ORIGIN: &str = "origin";
 /// The fact that names the history which has yielded.
 const YIELDED: &str = "yielded";
+/// The fact that the node has joined without roles, until it knows that no member has any.
+const ROLES: &str = "roles";
 /// The fact with the addresses of the members.
 const ADDRESSES: &str = "addresses";
 /// The fact with the content of etcd's directory `member`.
@@ -78,6 +81,8 @@ pub struct NodeRecord {
     pub is_forced: bool,
     /// Whether the node is a witness. It never changes.
     pub is_witness: bool,
+    /// Whether the node may serve clients without roles.
+    pub roles: RolesStanding,
 }
 
 impl NodeRecord {
@@ -114,6 +119,11 @@ impl NodeRecord {
         let addresses = self.addresses.iter().map(ToString::to_string);
         // An address in the log may be any text.
         let addresses: Vec<_> = addresses.filter(|it| !it.contains(char::is_whitespace)).collect();
+        let roles = match self.roles {
+            RolesStanding::Settled => None,
+            RolesStanding::Joining => Some("joining"),
+            RolesStanding::Lacking => Some("lacking"),
+        };
         let facts = [
             Some(("bootstrap", bootstrap)),
             Some(("epoch", self.epoch.to_string())),
@@ -126,6 +136,7 @@ impl NodeRecord {
             (self.run > 0).then(|| (RUN, format!("{:x}", self.run))),
             self.is_forced.then(|| (FORCED, "yes".to_owned())),
             self.is_witness.then(|| (WITNESS, "yes".to_owned())),
+            roles.map(|standing| (ROLES, standing.to_owned())),
         ];
         let facts = facts.into_iter().flatten();
         file(data_dir).write_record(&IdentityRecord {
@@ -198,6 +209,12 @@ impl NodeRecord {
             run: record.fact(RUN).map_or(Ok(0), |hex| number(RUN, hex))?,
             is_forced: record.fact(FORCED).is_some(),
             is_witness: record.fact(WITNESS).is_some(),
+            roles: match record.fact(ROLES) {
+                None => RolesStanding::Settled,
+                Some("joining") => RolesStanding::Joining,
+                Some("lacking") => RolesStanding::Lacking,
+                Some(other) => return Err(wrong(ROLES, other)),
+            },
         })
     }
 }
@@ -275,6 +292,7 @@ mod tests {
             run: 0,
             is_forced: false,
             is_witness: false,
+            roles: RolesStanding::Settled,
         }
     }
 
@@ -294,6 +312,7 @@ mod tests {
             member: Some(MemberDirectory { mark: Some(1), database: None, log: Some(2) }),
             run: 26,
             is_forced: true,
+            roles: RolesStanding::Lacking,
             ..record()
         };
         for record in [record(), recovered] {

@@ -2,6 +2,7 @@
 
 mod pages;
 mod ports;
+mod roles;
 mod sample;
 mod stop_passes;
 mod watched;

@@ -16,6 +16,7 @@ use raft_transport_quic::tls::{LoadOptions, PeerIdentity, TlsFiles, TlsLoader};
 use tokio::task::JoinSet;
 
 use super::pages;
+use super::roles::HostRoles;
 use super::watched::WatchedHost;
 use crate::http::{HostGuard, HttpPort, only_probes};
 
@@ -93,7 +94,8 @@ impl HostPorts {
         if (holder.cluster(), holder.node()) != (cluster, Some(node)) {
             return Err(format!("{file} is the certificate of {holder}, not of {own}").into());
         }
-        let watched = Arc::new(WatchedHost::new(host.clone(), tls.clone()));
+        let roles = Arc::new(HostRoles::new(host.clone(), &self.roles));
+        let watched = Arc::new(WatchedHost::new(host.clone(), tls.clone(), Arc::clone(&roles)));
         let mut config = PortConfig::new(self.listen, cluster, node, tls.clone());
         config.network = config.network.with_tcp_fallback(TcpFallback::On);
         let port = Port::of_host(&config, Arc::clone(&watched) as _, self.roles)?;
@@ -111,6 +113,7 @@ impl HostPorts {
             open.tasks.spawn(http.serve_routes(pages, probes, guard));
         }
         open.tasks.spawn(renew_certificates(loader));
+        open.tasks.spawn(roles.state());
         open.tasks.spawn(Arc::clone(&open.watched).record_history());
         Ok(open)
     }

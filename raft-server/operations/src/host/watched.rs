@@ -16,6 +16,7 @@ use serde::Serialize;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 
+use super::roles::HostRoles;
 use super::sample::Sample;
 use super::stop_passes::StopPasses;
 use crate::http::{Surveyed, histogram};
@@ -38,6 +39,7 @@ pub(super) struct WatchedHost {
     /// The client addresses of the hosts.
     pub(super) addresses: watch::Sender<BTreeMap<NodeId, String>>,
     pub(super) stop_passes: StopPasses,
+    roles: Arc<HostRoles>,
     certificate: TlsIdentity,
     started: Instant,
     history: RecentPoints,
@@ -45,9 +47,18 @@ pub(super) struct WatchedHost {
 }
 
 impl WatchedHost {
-    pub(super) fn new(host: GroupHost, certificate: TlsIdentity) -> Self {
+    pub(super) fn new(host: GroupHost, certificate: TlsIdentity, roles: Arc<HostRoles>) -> Self {
         let (addresses, history, sample, stop_passes) = Default::default();
-        Self { host, addresses, stop_passes, certificate, started: Instant::now(), history, sample }
+        Self {
+            host,
+            addresses,
+            stop_passes,
+            roles,
+            certificate,
+            started: Instant::now(),
+            history,
+            sample,
+        }
     }
 
     pub(super) async fn sample(&self) -> Arc<Sample> {
@@ -93,6 +104,7 @@ impl WatchedHost {
             (true, 0) => "drained",
             (true, _) => "draining",
         };
+        let roles = self.roles.status();
         NodeOverview {
             cluster: self.certificate.identity().cluster().to_string(),
             node: sample.report.explanation.node.get(),
@@ -100,7 +112,7 @@ impl WatchedHost {
             unix_microseconds: Some(unix_microseconds(now)),
             uptime_seconds: Some(self.started.elapsed().as_secs()),
             role: role.to_owned(),
-            problem: sample.problem(),
+            problem: sample.problem().or_else(|| roles.is_problem().then(|| roles.to_string())),
             // The lists of hosts have no versions, so a survey follows the longest list.
             membership_version: members.len() as u64,
             members,
@@ -165,6 +177,11 @@ impl ServedHost for WatchedHost {
 
     fn peers(&self) -> watch::Receiver<BTreeSet<NodeId>> {
         self.host.peers()
+    }
+
+    fn lack_of_roles(&self) -> Option<String> {
+        let roles = self.roles.status();
+        roles.is_lacking().then(|| roles.to_string())
     }
 
     fn overview(&self) -> BoxFuture<'_, Reply> {

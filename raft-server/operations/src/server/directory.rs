@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::moved_members::MovedMembers;
 use super::open::{Opened, Storage};
 use super::repair::{self, Note};
-use super::{cluster_mark, recordings, snapshots};
+use super::{cluster_mark, recordings, roles, snapshots};
 use crate::config::{Config, ProgramKind};
 use crate::data::node_record::NodeRecord;
 use crate::process::exit::{Exit, Failure};
@@ -50,7 +50,7 @@ impl Directory {
         storage: S,
     ) -> Result<(Prepared, S::Machine), Failure> {
         // The cluster agrees only a few times in a row, and a turn without its agreement takes seconds.
-        let Opened { record, log, store, snapshots } = loop {
+        let Opened { mut record, log, store, snapshots } = loop {
             if config.self_repair.is_some() {
                 repair::replace_damaged(config, S::KIND).await?;
             }
@@ -77,6 +77,7 @@ impl Directory {
 
         let builder = Node::builder().store(log).snapshots(snapshots::options(config, snapshots));
         let builder = recordings::configure(builder, config);
+        let builder = roles::configure(builder, config, &mut record, has_membership).await?;
         let (identity, directory) =
             (record.identity, Some(Self { record, kind: S::KIND, has_membership, first_voters }));
         Ok((Prepared { identity, builder, directory }, store))
@@ -107,6 +108,7 @@ impl Directory {
         client: Option<SocketAddr>,
         tasks: &mut JoinSet<()>,
     ) {
+        tasks.spawn(roles::keep(node.clone(), self.record.roles, config.data_dir.clone()));
         if self.record.bootstrap.is_none() {
             let data_dir = config.data_dir.clone();
             tasks.spawn(cluster_mark::keep(node.clone(), Arc::clone(transport), data_dir));

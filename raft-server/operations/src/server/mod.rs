@@ -20,6 +20,7 @@ mod recordings;
 mod recovered_log;
 mod repair;
 pub mod restore;
+mod roles;
 mod run;
 mod snapshots;
 mod start;

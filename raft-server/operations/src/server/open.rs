@@ -303,6 +303,7 @@ pub fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord {
         run: 0,
         is_forced: config.is_forced,
         is_witness: config.is_witness(),
+        roles: <_>::default(),
     }
 }
 

@@ -258,7 +258,7 @@ async fn serve_http(
     let Ok(Some(stream)) = begun else { return };
     let (version, peer) = (stream.version, Arc::new(peer));
     let (services, is_http2) = (&peer.port.services, version == Version::HTTP_2);
-    if is_http2 && services.readiness.is_excluded() {
+    if is_http2 && (services.readiness.is_excluded() || peer.lack_of_roles.is_some()) {
         return;
     }
     let stream = Corked::new(stream, version, ping);
@@ -284,6 +284,7 @@ async fn serve_http(
     let connection = async {
         tokio::select! {
             biased;
+            () = peer.port.admission.until_lack_of_roles_is(peer.lack_of_roles.is_none()) => {}
             () = connection => {}
             () = when_woken(peer.unsent.until_in_the_way()) => {
                 if let Some(suppressed) = peer.port.refusal_log.allow() {

@@ -29,6 +29,8 @@ pub(super) struct Peer {
     pub(super) caller: Caller,
     /// Whether a web page in a browser on this machine could reach the connection without a certificate.
     pub(super) is_local_plain_text: bool,
+    /// Why no method is served, if the node lacked roles when the client connected.
+    pub(super) lack_of_roles: Option<String>,
     /// Of its identity.
     pub(super) calls: Arc<Budget>,
     pub(super) budget: Arc<ConnectionBudget>,
@@ -42,6 +44,7 @@ impl Peer {
         let identity = caller.identity(None);
         let budget = Arc::new(port.services.replica.message_budgets().connection(&identity));
         Self {
+            lack_of_roles: port.admission.lack_of_roles(),
             calls: port.calls.of(&identity),
             caller: caller.with_budget(Arc::clone(&budget)),
             executor: Executor::default(),

@@ -76,6 +76,9 @@ pub(super) async fn respond(peer: &Arc<Peer>, head: &Parts, body: RequestBody) -
             let counters = &services.replica.method_counters(routes::PATHS)[place];
             let (counted, whole) = (services.replica.count_request(), counters.begin());
             let serve = || async {
+                if let Some(reason) = &peer.lack_of_roles {
+                    return Err(Error::unavailable(reason));
+                }
                 if !is_about_the_member {
                     services.shared.corruption.check_state().await?;
                 }

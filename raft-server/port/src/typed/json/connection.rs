@@ -123,6 +123,8 @@ async fn serve<M: RequestTypes>(
 ) {
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let ((is_busy, activity), unwritten) = (watch::channel(false), Arc::new(()));
+    let admission = &client.port.admin.admission;
+    let is_serving = admission.lack_of_roles().is_none();
     let respond = |request| async {
         is_busy.send_replace(true);
         let response = Box::pin(routes::respond(client, request, Arc::clone(&unwritten))).await;
@@ -143,7 +145,8 @@ async fn serve<M: RequestTypes>(
     };
     tokio::select! {
         biased;
-        reason = client.port.admin.admission.until_refused(client.identity.node()) => {
+        () = admission.until_lack_of_roles_is(true), if is_serving => {}
+        reason = admission.until_refused(client.identity.node()) => {
             tracing::warn!(target: TARGET, %from, client = client.name, %reason, "closing a client's connection");
         }
         reason = client.port.admin.config.tls.until_client_refused(&chain) => {

@@ -96,7 +96,7 @@ impl Problem {
         }
     }
 
-    fn unavailable(message: impl ToString) -> Self {
+    pub(super) fn unavailable(message: impl ToString) -> Self {
         Self::refusal(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message)
     }
 }

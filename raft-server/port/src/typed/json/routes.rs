@@ -116,6 +116,9 @@ async fn serve<M: RequestTypes>(
     body: &mut Incoming,
 ) -> Result<Charged, Problem> {
     let route = Route::of(head)?;
+    if let Some(reason) = client.port.admin.admission.lack_of_roles() {
+        return Err(Problem::unavailable(reason));
+    }
     let right = match route {
         Route::Sessions | Route::Commands => Right::Command,
         Route::Queries | Route::Waits => Right::Query,

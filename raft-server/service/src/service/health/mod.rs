@@ -79,6 +79,10 @@ impl Health {
         if let Some(alarm) = alarms.find(|alarm| !excluded.contains(alarm)) {
             return Err(format!("ALARM {alarm}"));
         }
+        let roles = self.node.history_now().roles;
+        if !is_serializable && roles.is_lacking() {
+            return Err(roles.to_string());
+        }
         if !is_serializable && self.readiness.is_checking_at_start() {
             return Err("the corruption check at the start has not ended".to_owned());
         }
