@@ -74,7 +74,8 @@ fn commands_reach_every_member_from_one_url_and_work_without_a_leader() {
     // Authentication is disabled, so the login that the member cannot serve is not needed.
     until(&members, &format!("record save r {at} --user root:root"), 0, "");
     assert!(!fs::read(members.path("r")).unwrap().is_empty());
-    let file = until(&members, &format!("backup -o raw {at}"), 0, "may lack acknowledged").stdout;
+    let file = until(&members, &format!("backup -o raw {at}"), 4, "may lack acknowledged").stdout;
+    assert!(file.contains("unconfirmed-raft-"), "{file}");
     let saved = until(&members, &format!("snapshot status -o json {file}"), 0, "").json();
     assert_eq!(saved["keys"], 1);
     until(&members, &format!("backup --keep 1 {at}"), 4, "no leader has confirmed");

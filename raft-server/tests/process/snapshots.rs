@@ -314,7 +314,16 @@ fn state_is_saved_without_a_quorum_but_never_empty() {
             (cluster.path(name), format!("--endpoints={}", cluster.ports(1).client));
         cluster.run(&["snapshot", "save", file.to_str().unwrap(), &endpoint])
     };
-    save(&cluster, "last copy").expect(0, &["may lack acknowledged writes"]);
+    for marked in ["last copy.unconfirmed", "last copy.unconfirmed-2"] {
+        save(&cluster, "last copy").expect(4, &[marked, "may lack acknowledged writes"]);
+        let file = cluster.path(marked);
+        let status = cluster.run(&["snapshot", "status", file.to_str().unwrap(), "-o", "json"]);
+        assert_eq!(status.json()["keys"], 3);
+    }
+    assert!(!cluster.path("last copy").exists());
+    let directory = format!("--directory={}", cluster.path("").display());
+    let saved = cluster.run(&["backup", "-o", "json", &directory]);
+    saved.expect(4, &["/unconfirmed-raft-", "\"confirmed\":false"]);
     assert!(cluster.log(1).contains("may lack acknowledged writes"), "{}", cluster.log(1));
 
     cluster.wipe(1, true);

@@ -195,3 +195,18 @@ fn init_and_dev_begin_with_a_witness() {
     run("init --add 5=127.0.0.5 --like cluster/node-3").expect(0, &["will be a full member"]);
     run("dev --witness --demo --exit").expect(0, &["node 3 witness", "restarts and catches up"]);
 }
+
+/// A job may know one address, and the node there may have no state to give.
+#[test]
+fn backup_turns_to_a_member_that_is_no_endpoint() {
+    let (cluster, _) = started("");
+    let (file, witness) = (cluster.path("saved").display().to_string(), cluster.endpoint(3));
+    let directory = format!("--directory={}", cluster.path("").display());
+    for command in [["snapshot", "save", &file], ["backup", &directory, "--keep=1"]] {
+        let saved = cluster.run(&[&command[..], &["-o", "json", "--endpoints", &witness]].concat());
+        let saved = saved.json();
+        assert_eq!(saved["confirmed"], true);
+        let status = ["snapshot", "status", saved["file"].as_str().unwrap(), "-o", "json"];
+        assert_eq!(cluster.run(&status).json()["keys"], 1);
+    }
+}

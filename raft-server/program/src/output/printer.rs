@@ -69,12 +69,18 @@ impl Printer {
         })
     }
 
-    pub(crate) fn saved(self, path: &Path, metadata: &SnapshotMetadata) -> io::Result<()> {
+    pub(crate) fn saved(
+        self,
+        path: &Path,
+        metadata: &SnapshotMetadata,
+        is_confirmed: bool,
+    ) -> io::Result<()> {
         write(&match self.format {
             Format::Table => text::saved(path, metadata).into_bytes(),
             Format::Json => {
                 let mut value = values::snapshot(metadata);
                 value["file"] = path.display().to_string().into();
+                value["confirmed"] = is_confirmed.into();
                 json_line(&value)
             }
             Format::Raw => format!("{}\n", path.display()).into_bytes(),

@@ -2,6 +2,7 @@
 
 pub mod admin;
 mod backup_directory;
+mod backup_source;
 pub mod clients;
 mod cluster;
 mod cluster_args;

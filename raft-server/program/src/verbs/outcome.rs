@@ -22,7 +22,7 @@ macro_rules! exit_codes_with {
 ",
             $of_key_value,
             "   4  refused, or no node accepted the request in time: it had no effect;
-      `status` and `explain`: no node leads
+      `status` and `explain`: no node leads; backups: no leader has confirmed the saved state
    5  the outcome is unknown: the write may or may not take effect"
         )
     };
@@ -78,8 +78,7 @@ pub enum VerbError {
     #[error("the backup was interrupted each time: {0}")]
     Interrupted(String),
     #[error(
-        "no leader has confirmed the backup {}, so it may lack acknowledged writes, and no other backup is removed; \
-         `{PROGRAM} explain` shows why",
+        "no leader has confirmed the backup {}, so it may lack acknowledged writes; `{PROGRAM} explain` shows why",
         .0.display()
     )]
     Unconfirmed(PathBuf),

@@ -8,10 +8,10 @@ use raft_core::ports::SnapshotMetadata;
 use raft_server_client::{Error, SnapshotDownload};
 use raft_server_node::{BackupError, BackupWriter};
 use raft_server_operations::terminal::progress::{Progress, Reached};
-use raft_server_operations::terminal::stderr::note;
 use raft_storage::open_snapshot_file;
 
-use super::admin::AdminArgs;
+use super::admin::{Admin, AdminArgs};
+use super::backup_source::{Captured, capture};
 use super::etcd_ports::OpenEtcd;
 use super::outcome::{Ended, VerbError};
 use super::repeat::repeat;
@@ -19,7 +19,7 @@ use crate::output::Printer;
 
 #[derive(Args, Debug)]
 pub(crate) struct SaveArgs {
-    /// The file to write, which must not exist
+    /// The file to write, which must not exist. A state that no leader confirms goes to FILE.unconfirmed instead
     file: PathBuf,
     #[command(flatten)]
     cluster: AdminArgs,
@@ -30,8 +30,7 @@ pub(crate) struct BackupArgs {
     /// The directory for the file
     #[arg(long, value_name = "DIRECTORY", default_value = ".")]
     pub(super) directory: PathBuf,
-    /// Verify the backup, fail unless a leader has confirmed it, and then keep only the last N good ones and the last
-    /// of each history
+    /// Read the backup as a restore does, and then keep only the last N good ones and the last of each history
     #[arg(long, value_name = "N")]
     pub(crate) keep: Option<NonZeroUsize>,
     #[command(flatten)]
@@ -41,11 +40,30 @@ pub(crate) struct BackupArgs {
 pub(crate) async fn save(args: SaveArgs, etcd: OpenEtcd) -> Result<Ended, VerbError> {
     // Before the node captures its state.
     check_new(&args.file)?;
+    let admin = args.cluster.open(etcd)?;
     let save = async || {
-        let download = begin(&args.cluster, etcd).await?;
-        write(download, &args.file, &args.cluster).await
+        let Captured { download, provenance } = capture(&admin).await?;
+        let is_confirmed = provenance.is_confirmed;
+        let file = if is_confirmed { args.file.clone() } else { unconfirmed_beside(&args.file) };
+        let metadata = download_to(download, &file).await?;
+        report(file, &metadata, is_confirmed, &args.cluster)
     };
     repeat(interruption, save).await
+}
+
+/// The first free one of `FILE.unconfirmed`, `FILE.unconfirmed-2` and so on. An earlier file may be the last copy.
+fn unconfirmed_beside(file: &Path) -> PathBuf {
+    let marked = |mark: &str| {
+        let mut name = file.as_os_str().to_owned();
+        name.push(mark);
+        PathBuf::from(name)
+    };
+    let (mut path, mut number) = (marked(".unconfirmed"), 1_u64);
+    while path.exists() {
+        number += 1;
+        path = marked(&format!(".unconfirmed-{number}"));
+    }
+    path
 }
 
 /// This process or the node may have been paused for longer than the node keeps a captured state.
@@ -63,49 +81,42 @@ async fn next(download: &mut SnapshotDownload) -> Result<Option<bytes::Bytes>, V
 
 pub(crate) async fn backup(args: BackupArgs, etcd: OpenEtcd) -> Result<Ended, VerbError> {
     BackupWriter::check_directory(&args.directory).map_err(|it| unsaved(&args.directory, it))?;
-    repeat(interruption, async || backup_once(&args, etcd).await).await
+    let admin = args.cluster.open(etcd)?;
+    repeat(interruption, async || backup_once(&args, &admin).await).await
 }
 
-async fn backup_once(args: &BackupArgs, etcd: OpenEtcd) -> Result<Ended, VerbError> {
-    let download = begin(&args.cluster, etcd).await?;
+async fn backup_once(args: &BackupArgs, admin: &Admin) -> Result<Ended, VerbError> {
+    let Captured { download, provenance } = capture(admin).await?;
     let last = download.last();
+    let mark = if provenance.is_confirmed { "" } else { "unconfirmed-" };
     let group = super::clients::GROUP.get().map(|it| format!("group-{it}-")).unwrap_or_default();
-    let file = args.directory.join(format!("raft-{group}{}-{}.snapshot", last.index, last.term));
-    if file.exists() {
-        compare(download, &file, &args.cluster).await
+    let name = format!("{mark}raft-{group}{}-{}.snapshot", last.index, last.term);
+    let file = args.directory.join(name);
+    let metadata = if file.exists() {
+        compare(download, &file).await?
     } else {
-        write(download, &file, &args.cluster).await
-    }
+        download_to(download, &file).await?
+    };
+    report(file, &metadata, provenance.is_confirmed, &args.cluster)
 }
 
-/// Captures the state of the first node that responds and has a leader. The state of another one may be the last copy.
-async fn begin(cluster: &AdminArgs, etcd: OpenEtcd) -> Result<SnapshotDownload, VerbError> {
-    let admin = cluster.open(etcd)?;
-    let (mut failure, mut leaderless) = (VerbError::NoResponse, None);
-    for endpoint in &admin.endpoints {
-        match admin.save_snapshot(endpoint).await {
-            Ok(download) => {
-                if !admin.status_of(endpoint).await.is_ok_and(|it| it.leader.is_none()) {
-                    return Ok(download);
-                }
-                leaderless.get_or_insert(download);
-            }
-            Err(error @ Error::Unavailable { .. }) => failure = error.into(),
-            Err(_) if leaderless.is_some() => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    let download = leaderless.ok_or(failure)?;
-    note("warning: no node has a leader, so the saved state may lack acknowledged writes");
-    Ok(download)
+/// Prints what is saved. The command succeeds only if a leader has confirmed it.
+pub(super) fn report(
+    file: PathBuf,
+    metadata: &SnapshotMetadata,
+    is_confirmed: bool,
+    cluster: &AdminArgs,
+) -> Result<Ended, VerbError> {
+    let printed = Printer::new(cluster.output()).saved(&file, metadata, is_confirmed);
+    printed.map_err(VerbError::Print)?;
+    if is_confirmed { Ok(Ended::Done) } else { Err(VerbError::Unconfirmed(file)) }
 }
 
 /// Nothing was written since the last backup: the file must hold the same state.
 async fn compare(
     mut download: SnapshotDownload,
     path: &Path,
-    cluster: &AdminArgs,
-) -> Result<Ended, VerbError> {
+) -> Result<SnapshotMetadata, VerbError> {
     let mut checksum = 0;
     let mut progress = Progress::new("comparing");
     while let Some(part) = next(&mut download).await? {
@@ -119,8 +130,7 @@ async fn compare(
         let reason = "it exists already and holds another state, perhaps of another cluster";
         return Err(file_error(path, &reason));
     }
-    Printer::new(cluster.output()).saved(path, metadata).map_err(VerbError::Print)?;
-    Ok(Ended::Done)
+    Ok(metadata.clone())
 }
 
 pub(super) fn check_new(path: &Path) -> Result<(), VerbError> {
@@ -134,16 +144,6 @@ pub(super) fn unsaved(path: &Path, error: BackupError) -> VerbError {
 
 pub(super) fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbError {
     VerbError::File { path: path.to_owned(), reason: reason.to_string() }
-}
-
-async fn write(
-    download: SnapshotDownload,
-    path: &Path,
-    cluster: &AdminArgs,
-) -> Result<Ended, VerbError> {
-    let metadata = download_to(download, path).await?;
-    Printer::new(cluster.output()).saved(path, &metadata).map_err(VerbError::Print)?;
-    Ok(Ended::Done)
 }
 
 pub(super) async fn download_to(
