@@ -98,7 +98,7 @@ def cut_over(trial: Trial, store: Store, sides: list[str]) -> None:
     """Steps 3 and 4."""
     follower = trial.processes.pop("follow")
     started = time.monotonic()
-    trial.output([store.server, "import", "--finish", "--fence", *sides])
+    trial.output([store.server, "import", "--finish", *sides])
     finished = time.monotonic() - started
     port = migration.ETCD.split(":")[1]
     trial.output([PROGRAMS["nft"], ("table ip move { chain output { type nat hook output priority -100; "

@@ -23,7 +23,7 @@ same file, then start the nodes without --bootstrap.
 To move while clients write:
   raft-server import etcd.db --follow --config node.toml     on each member; then start it
   raft-server import --follow --from URLS --to URLS          leave it running
-  raft-server import --finish --fence --from URLS --to URLS  the cut-over
+  raft-server import --finish --from URLS --to URLS          the cut-over
 
 The configuration and the settings are read only with a file.";
 
@@ -40,11 +40,12 @@ pub(crate) struct ImportArgs {
     /// Catch up, and compare all keys of both sides. Clients may go on writing
     #[arg(long)]
     compare: bool,
-    /// Catch up, compare what has changed, and let the new cluster take writes. Refused if the source is written to
+    /// Stop all writes at the source by raising its alarm CORRUPT, catch up, compare what has changed, and let the new
+    /// cluster take writes
     #[arg(long)]
     finish: bool,
-    /// With --finish: stop all writes at the source, by raising its alarm CORRUPT
-    #[arg(long, conflicts_with_all = ["follow", "compare"])]
+    /// Has no effect: --finish always fences
+    #[arg(long, hide = true, conflicts_with_all = ["follow", "compare"])]
     fence: bool,
     /// Skip at least so many revisions, the same number for each member. The first leader then skips to a floor from
     /// the clock, so that no revision is used twice, and earlier ones count as compacted. 0 keeps the revisions, as
@@ -66,7 +67,7 @@ pub(crate) struct ImportArgs {
 pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
     let Some(file) = &args.file else {
         let task = match (args.finish, args.compare) {
-            (true, _) => Task::Finish { fences: args.fence },
+            (true, _) => Task::Finish,
             (false, true) => Task::Compare,
             (false, false) => Task::Follow,
         };

@@ -1,6 +1,7 @@
 //! `raft-server import --follow`, with another cluster of this program as the source.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -55,6 +56,12 @@ fn put(nodes: &Nodes, key: &str, value: &str) -> Value {
     nodes.put(1, key, value)["header"]["revision"].clone()
 }
 
+/// Gives a timer of the nodes the time to fire, where it must not.
+fn until_after(time: Duration) {
+    let began = Instant::now();
+    until_true(|| began.elapsed() > time, String::new);
+}
+
 fn all_keys() -> Value {
     json!({ "key": bytes("\0"), "range_end": bytes("\0") })
 }
@@ -97,7 +104,7 @@ fn new_cluster_has_the_revisions_leases_and_compactions_of_its_source_and_then_t
     target.ok(1, "kv/range", &at(4));
 
     put(source, "last", "1");
-    moving.run("--finish --fence", 0, "at revision 8 with 81 keys, 2 leases");
+    moving.run("--finish", 0, "at revision 8 with 81 keys, 2 leases");
     follower.finish().success();
     assert_eq!(
         source.post(1, "kv/put", &json!({ "key": bytes("a") })).1["error"],
@@ -121,13 +128,13 @@ fn status_names_the_side_that_refuses_writes() {
         until_true(|| holds(&problem()), problem);
     };
     until_problem(target, |it| it.contains("follows another one"));
-    moving.run("--finish --fence", 0, "at revision");
+    moving.run("--finish", 0, "at revision");
     until_problem(source, |it| it.contains("CORRUPT refuses writes"));
     until_problem(target, |it| it.contains("leader") && !it.contains("follows another one"));
 }
 
 #[test]
-fn cut_over_is_refused_while_a_client_writes_and_leases_expire_only_after_it() {
+fn cut_over_keeps_every_write_of_a_client_that_goes_on_and_leases_expire_only_after_it() {
     let moving = Move::of(Nodes::started(1));
     let Move { source, target } = &moving;
     source.ok(1, "lease/grant", &json!({ "ID": 1, "TTL": 3 }));
@@ -148,12 +155,18 @@ fn cut_over_is_refused_while_a_client_writes_and_leases_expire_only_after_it() {
             has_ended.store(true, Ordering::Relaxed);
         });
     };
-    let refused = || moving.run("--finish", 1, "written to after the last comparison: it is at");
-    while_running(&|| drop((renew(), put(source, "a", "1"))), &refused);
-    // More than a second has passed since the lease was copied.
+    let compare = || {
+        moving.run("--compare", 0, "1 leases");
+        until_after(Duration::from_secs(1));
+    };
+    while_running(&|| drop(renew()), &compare);
     assert_eq!(target.ok(1, "lease/timetolive", &json!({ "ID": 1 }))["TTL"], "3");
     assert_eq!(target.post(1, "kv/put", &json!({ "key": bytes("a") })).0, 400);
-    while_running(&|| drop(renew()), &|| moving.run("--finish", 0, "1 keys, 1 leases"));
+    let write = || source.post(1, "kv/put", &json!({ "key": bytes("a") }));
+    assert_eq!(write().0, 200);
+    let finish = || moving.run("--finish", 0, "1 keys, 1 leases");
+    while_running(&|| drop((renew(), write())), &finish);
+    assert_eq!(write().1["error"], "etcdserver: corrupt cluster");
     assert_eq!(
         target.ok(1, "kv/range", &all_keys())["kvs"],
         source.ok(1, "kv/range", &all_keys())["kvs"]
@@ -167,7 +180,7 @@ fn automatic_compaction_begins_with_the_cut_over() {
     let first = put(&source, "a", "1");
     put(&source, "a", "2");
     let moving = Move::with_settings(source, "auto_compaction_retention = '100ms'\n");
-    // Without a fence the command takes ten times the retention.
+    until_after(Duration::from_secs(1));
     moving.run("--finish", 0, "at revision 3");
     let read = json!({ "key": bytes("a"), "revision": first });
     moving.until_target("kv/range", &read, |it| it.to_string().contains("compacted"));
@@ -179,7 +192,7 @@ fn automatic_compaction_begins_with_the_cut_over() {
 #[test]
 fn each_command_has_a_fence_of_its_own() {
     let first = Move::of(Nodes::started(1));
-    first.run("--finish --fence", 0, "the cut-over is finished");
+    first.run("--finish", 0, "the cut-over is finished");
     let second = Move::of(first.source);
     second.run("--finish --fence", 0, "the cut-over is finished");
     let listed = second.source.ok(1, "maintenance/alarm", &json!({}));
@@ -214,7 +227,7 @@ fn password_that_has_changed_since_the_snapshot_is_carried() {
     moving.run(&format!("--compare {}", flags("wrong")), 1, "authentication failed");
     moving.run(&format!("--compare {}", flags("old")), 0, "2 users");
     as_root("auth/user/changepw", json!({ "name": "web", "password": "new" }));
-    moving.run(&format!("--finish --fence {}", flags("old")), 0, "2 users");
+    moving.run(&format!("--finish {}", flags("old")), 0, "2 users");
     let web = |password| {
         target.post(1, "auth/authenticate", &json!({ "name": "web", "password": password })).0
     };
@@ -316,7 +329,7 @@ fn alarm_other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
     moving.run("--compare", 0, "the same 101 keys at revision 3");
     let alarm = |action: &str| json!({ "action": action, "memberID": 1, "alarm": "NOSPACE" });
     moving.target.ok(1, "maintenance/alarm", &alarm("ACTIVATE"));
-    moving.run("--finish --fence", 1, "has the alarm NOSPACE of member 1");
+    moving.run("--finish", 1, "has the alarm NOSPACE of member 1");
     assert!(moving.source.ok(1, "maintenance/alarm", &json!({}))["alarms"].is_null());
     moving.target.ok(1, "maintenance/alarm", &alarm("DEACTIVATE"));
     // It differs only beyond the first page.

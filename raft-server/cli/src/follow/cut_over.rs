@@ -10,7 +10,7 @@ use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmType};
 use raft_server_store::etcd_types::follow::Finish;
 use raft_server_store::etcd_types::follow::step::Action;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::client::Client;
 use super::compare::Extent;
@@ -19,8 +19,6 @@ use super::leases::{Leases, Ttls};
 use super::sides::Sides;
 use super::users::Rights;
 
-/// A source without a fence must stay unchanged for so long after the last comparison.
-const QUIET_TIME: Duration = Duration::from_secs(1);
 /// The fence waits until catching up takes less than this, or was done so often.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
 const ROUNDS_MAX: u32 = 4;
@@ -58,7 +56,7 @@ impl Sides {
     }
 
     /// Returns what has moved, and the time from the beginning of the last comparison.
-    pub(super) async fn cut_over(&self, fences: bool) -> Result<(Equal, Duration), Fault> {
+    pub(super) async fn cut_over(&self) -> Result<(Equal, Duration), Fault> {
         if let Some(alarm) = alarms(&self.target).await?.first() {
             let message = format!(
                 "the new cluster has the alarm {} of member {}: remove its cause, run `etcdctl alarm disarm` there, \
@@ -72,16 +70,12 @@ impl Sides {
         for _ in 0..ROUNDS_MAX {
             let began = Instant::now();
             again(async || self.catch_up(Extent::Changes, Ttls::OfNew).await).await?;
-            if !fences || began.elapsed() < ROUND_TIME_MAX {
+            if began.elapsed() < ROUND_TIME_MAX {
                 break;
             }
         }
         let began = Instant::now();
-        let equal = if fences {
-            self.finish_behind_fence().await?
-        } else {
-            again(async || self.finish(QUIET_TIME, &mut false).await).await?
-        };
+        let equal = self.finish_behind_fence().await?;
         let pause = began.elapsed();
         match timeout(LAST_LOOK_TIME_MAX, self.source.revision()).await {
             Ok(Ok(newest)) if newest != equal.revision => {
@@ -107,8 +101,7 @@ impl Sides {
         self.target.stalls.end_patience();
         let finished = async {
             self.fence(AlarmAction::Activate, member).await?;
-            again_unless_silent(async || self.finish(Duration::ZERO, &mut may_be_finished).await)
-                .await
+            again_unless_silent(async || self.finish(&mut may_be_finished).await).await
         };
         let fault = match finished.await {
             Ok(equal) => return Ok(equal),
@@ -143,13 +136,12 @@ impl Sides {
         self.source.call(ALARM, &request).await.map(drop)
     }
 
-    async fn finish(&self, quiet: Duration, may_be_finished: &mut bool) -> Result<Equal, Fault> {
+    async fn finish(&self, may_be_finished: &mut bool) -> Result<Equal, Fault> {
         let seen = self.catch_up(Extent::Changes, Ttls::OfAll).await?;
         // The step fails if the new cluster changes after this state, so the state is read before its users.
         let (state, leases) = self.state_and_leases().await?;
         let rights = Rights::of(&self.target).await?;
         let equal = self.count(&seen).await?;
-        sleep(quiet).await;
         self.check_unchanged(&seen).await?;
         if leases != seen.leases || !seen.rights.are_in(&rights) {
             return Err(Fault::new(Kind::Raced, "the leases or the users of the two sides differ"));
@@ -193,8 +185,8 @@ impl Sides {
             return Ok(());
         };
         let message = format!(
-            "the source was written to after the last comparison: {change}. The new cluster still follows: stop \
-             what writes, or add --fence, and repeat the command"
+            "the source was written to after the last comparison: {change}. The new cluster still follows: find \
+             what has disarmed the source's alarm, and repeat the command"
         );
         Err(Fault::new(Kind::Lasting, message))
     }

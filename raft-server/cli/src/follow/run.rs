@@ -34,7 +34,7 @@ const USERS_PAUSE_MAX: Duration = Duration::from_secs(60);
 pub(crate) enum Task {
     Follow,
     Compare,
-    Finish { fences: bool },
+    Finish,
 }
 
 /// Runs until the task is done, or a signal arrives.
@@ -49,11 +49,11 @@ pub(crate) fn run(args: SidesArgs, task: Task, format: Format) -> Result<(), Fai
             done = work_and_close(&sides, task, format) => done.map_err(|fault| Failure::new(Exit::Failure, fault)),
             name = signals.next() => match task {
                 Task::Follow => Ok(()),
-                Task::Finish { fences: true } => {
+                Task::Finish => {
                     let message = format!("interrupted by {name}, and the source may be fenced: repeat the command");
                     Err(Failure::new(Exit::Failure, message))
                 }
-                Task::Compare | Task::Finish { fences: false } => {
+                Task::Compare => {
                     Err(Failure::new(Exit::Failure, format!("interrupted by {name}: repeat the command")))
                 }
             },
@@ -90,8 +90,8 @@ async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
                 async || sides.count(&sides.catch_up(Extent::AllKeys, Ttls::OfAll).await?).await;
             print_equal(again(compare).await?, None, format)
         }
-        Task::Finish { fences } => {
-            let (equal, pause) = sides.cut_over(fences).await?;
+        Task::Finish => {
+            let (equal, pause) = sides.cut_over().await?;
             sides.target.forget_keeper();
             print_equal(equal, Some(pause), format)
         }

@@ -177,7 +177,7 @@ impl ServicesMonitor {
 /// Why either side of a live migration refuses writes.
 fn migration_problem(reader: &KvReader) -> Option<String> {
     const FENCED: &str = "the alarm CORRUPT refuses writes until `etcdctl alarm disarm`; keep it if `raft-server import \
-                          --fence` has moved this cluster";
+                          --finish` has moved this cluster";
     reader.tables(|tables| {
         if tables.has_alarm(AlarmType::Corrupt) {
             Some(FENCED.to_owned())
