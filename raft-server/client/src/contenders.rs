@@ -51,19 +51,11 @@ impl Client {
         projection: Projection,
     ) -> Result<Revisioned<Vec<KeyValue>>, Error> {
         check_name(name)?;
-        let all = keys_of(name);
-        let mut request = RangeRequest { projection, ..RangeRequest::new(all.clone()) };
-        let mut contenders = Vec::new();
-        loop {
-            let read = self.long_range(request.clone(), Consistency::Linearizable, |_| {}).await?;
-            let revision = *request.revision.get_or_insert(read.revision);
-            contenders.extend(read.value.kvs);
-            let Some(last) = contenders.last().filter(|_| read.value.more) else {
-                contenders.sort_by_key(|contender| contender.create_revision);
-                return Ok(Revisioned { revision, value: contenders });
-            };
-            request.range = all.after(&last.key);
-        }
+        let request = RangeRequest { projection, ..RangeRequest::new(keys_of(name)) };
+        let read = self.long_range(request, Consistency::Linearizable, |_| {}).await?;
+        let mut contenders = read.value.kvs;
+        contenders.sort_by_key(|contender| contender.create_revision);
+        Ok(Revisioned { revision: read.revision, value: contenders })
     }
 
     /// Waits until a key is deleted after a revision.

@@ -84,7 +84,8 @@ pub enum Error {
         /// The failure.
         reason: String,
     },
-    /// The write was applied, but the response was lost and the output was too large to keep.
+    /// The write was applied, but the response was lost and the output was too large to keep. Or a transaction was
+    /// applied, and one of its ranges without a limit cannot be read to its end.
     #[error("the write was applied, but its output was lost: read the state to see the effect")]
     OutputNotKept,
     /// A node violates the client protocol.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_core::{LogIndex, NodeId};
 use raft_server_protocol::commands::{
     Command, DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Put, QueryResult,
-    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
+    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnOp, TxnOpResult, TxnResult,
 };
 use raft_server_protocol::wire::{
     Call, Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport,
@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::exchange::other_reply;
 use crate::nodes::Target;
 use crate::outputs::{mismatch, output, unexpected};
+use crate::pages::{Applied, RESTARTS_MAX, append, may_restart, next_page};
 use crate::progress::RetrySafety;
 use crate::snapshots::SnapshotDownload;
 use crate::{session, snapshots};
@@ -106,17 +107,55 @@ impl Client {
         Ok(Revisioned { revision, value: deleted })
     }
 
-    /// Compares, then applies one of two lists of operations.
+    /// Compares, then applies one of two lists of operations. A range without a limit has all its keys, as the
+    /// operation has seen them.
     ///
     /// # Errors
     /// See [`Error`] for what each variant states about the outcome. Comparisons that do not hold
-    /// are not an error.
+    /// are not an error. [`Error::OutputNotKept`] if a transaction has written, and the rest of such a range cannot be
+    /// read: for example because the transaction changes those keys both before and after it reads them.
     pub async fn txn(&self, txn: Txn) -> Result<Revisioned<TxnResult>, Error> {
+        let is_unlimited = |op: &TxnOp| matches!(op, TxnOp::Range(it) if it.limit.is_none());
+        let kept = txn.then.iter().chain(&txn.otherwise).any(is_unlimited).then(|| txn.clone());
         let output = self.command(Op::Txn(txn)).await?;
-        let Output { revision, outcome: Outcome::Txn(result) } = output else {
+        let Output { revision, outcome: Outcome::Txn(mut result) } = output else {
             return Err(mismatch(output.outcome));
         };
+        if let Some(txn) = kept {
+            let operations = if result.succeeded { txn.then } else { txn.otherwise };
+            self.complete_ranges(&operations, &mut result.results, revision).await?;
+        }
         Ok(Revisioned { revision, value: result })
+    }
+
+    /// Reads the pages that the output of a transaction lacks.
+    async fn complete_ranges(
+        &self,
+        operations: &[TxnOp],
+        results: &mut [TxnOpResult],
+        revision: Revision,
+    ) -> Result<(), Error> {
+        for (place, operation) in operations.iter().enumerate() {
+            let (TxnOp::Range(request), Some(TxnOpResult::Range(first))) =
+                (operation, results.get(place))
+            else {
+                continue;
+            };
+            let Some(rest) = next_page(request, revision, first) else { continue };
+            let applied = Applied { operations, results, revision };
+            let seen = request.revision.or_else(|| applied.revision_seen(place, &rest.range));
+            let rest = RangeRequest { revision: Some(seen.ok_or(Error::OutputNotKept)?), ..rest };
+            // Any other error would state that the transaction was not applied.
+            let has_written = applied.has_written();
+            let failed = |error| if has_written { Error::OutputNotKept } else { error };
+            // It would enlarge the future of every transaction.
+            let rest =
+                Box::pin(self.range(rest, Consistency::Linearizable)).await.map_err(failed)?;
+            if let TxnOpResult::Range(first) = &mut results[place] {
+                append(first, rest.value).map_err(failed)?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the versions that were superseded at this revision or before. Returns the revision
@@ -143,20 +182,43 @@ impl Client {
         Ok(Revisioned { revision, value: value.kvs.pop() })
     }
 
-    /// Reads a range of keys.
+    /// Reads a range of keys. Without a limit it returns all of them at one revision, with as many requests as that
+    /// takes, each within the timeout. With a limit it returns one page, and [`RangeResult::more`] says whether keys remain.
     ///
     /// # Errors
     /// When no node responds in time, or the request is refused. A read that permits a bounded age
-    /// is tried at one node after another until one knows that its state is recent enough.
+    /// is tried at one node after another until one knows that its state is recent enough. A read of the newest state
+    /// begins again, a few times, if its revision is compacted between two pages.
     pub async fn range(
         &self,
         request: RangeRequest,
         consistency: Consistency,
     ) -> Result<Read<RangeResult>, Error> {
-        self.read_range(request, consistency, RetrySafety::Idempotent).await
+        let mut restarts = 0;
+        loop {
+            match self.read_pages(&request, consistency).await {
+                Err(error) if may_restart(&request, &error) && restarts < RESTARTS_MAX => {
+                    restarts += 1;
+                }
+                ended => return ended,
+            }
+        }
     }
 
-    /// As [`Client::range`], but fails as [`Error::Busy`] at once.
+    async fn read_pages(
+        &self,
+        request: &RangeRequest,
+        consistency: Consistency,
+    ) -> Result<Read<RangeResult>, Error> {
+        let page = |request| self.read_range(request, consistency, RetrySafety::Idempotent);
+        let mut read = page(request.clone()).await?;
+        while let Some(next) = next_page(request, read.revision, &read.value) {
+            append(&mut read.value, page(next).await?.value)?;
+        }
+        Ok(read)
+    }
+
+    /// Reads one page, and fails as [`Error::Busy`] at once.
     pub(crate) async fn range_turn(
         &self,
         request: RangeRequest,

@@ -62,6 +62,7 @@ mod moment;
 mod node_entry;
 mod nodes;
 mod outputs;
+mod pages;
 mod progress;
 mod recordings;
 mod reported_members;

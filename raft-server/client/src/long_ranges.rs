@@ -12,9 +12,8 @@ use tokio::time::{Instant, sleep};
 use crate::error::Error;
 use crate::handle::{Client, Read, Revisioned};
 use crate::outputs::mismatch;
+use crate::pages::{RESTARTS_MAX, append, may_restart, next_page};
 
-/// How often a read begins again because its revision was compacted.
-const RESTARTS_MAX: u32 = 5;
 /// Keys that one command of a deletion in steps deletes.
 const KEYS_PER_COMMAND: usize = 100;
 /// Keys that are read at a time; concurrent commands delete them.
@@ -25,6 +24,7 @@ impl Client {
     /// there. `on_progress` receives how far it is. The timeout holds for the time without progress.
     ///
     /// The whole range is read at one revision, that of the request or else the newest, which the result names.
+    /// Without a limit the result has all keys.
     ///
     /// # Errors
     /// As [`Client::range`], and [`Error::Refused`] if the revision is compacted meanwhile. Without a revision in
@@ -37,12 +37,8 @@ impl Client {
     ) -> Result<Read<RangeResult>, Error> {
         for _ in 0..RESTARTS_MAX {
             match self.long_range_once(request.clone(), consistency, &mut on_progress).await {
-                Err(Error::Refused(StoreRefusal::Compacted { .. }))
-                    if request.revision.is_none() =>
-                {
-                    on_progress(
-                        "the revision was compacted: the read begins again at the newest one",
-                    );
+                Err(error) if may_restart(&request, &error) => {
+                    on_progress(&format!("{error}: the read begins again at the newest revision"));
                 }
                 ended => return ended,
             }
@@ -61,13 +57,24 @@ impl Client {
             None => Some(self.newest_revision(consistency).await?),
         };
         request.revision = request.revision.or(newest);
+        let mut read = self.page_in_turns(&request, consistency, on_progress).await?;
+        while let Some(next) = next_page(&request, read.revision, &read.value) {
+            let page = self.page_in_turns(&next, consistency, on_progress).await?;
+            append(&mut read.value, page.value)?;
+        }
+        Ok(Read { revision: newest.unwrap_or(read.revision), ..read })
+    }
+
+    async fn page_in_turns(
+        &self,
+        request: &RangeRequest,
+        consistency: Consistency,
+        on_progress: &mut impl FnMut(&str),
+    ) -> Result<Read<RangeResult>, Error> {
         let mut last = String::new();
         let mut deadline = self.caller.deadline();
         loop {
             match self.range_turn(request.clone(), consistency).await {
-                Ok(read) => {
-                    return Ok(Read { revision: newest.unwrap_or(read.revision), ..read });
-                }
                 Err(Error::Busy { reason, retry_after }) => {
                     if reason != last {
                         on_progress(&reason);
@@ -78,7 +85,7 @@ impl Client {
                     }
                     sleep(retry_after).await;
                 }
-                Err(error) => return Err(error),
+                ended => return ended,
             }
         }
     }

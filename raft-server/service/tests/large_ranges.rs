@@ -6,8 +6,9 @@ use raft_server_client::{Client, Error, Retry};
 use raft_server_fixtures::raw_client::RawClient;
 use raft_server_fixtures::setup::{Setup, put, range_result, with_node, within};
 use raft_server_protocol::commands::{
-    Command, DeleteRange, KeyRange, Op, Outcome, Projection, QueryResult, QueryResultBody,
-    RangeRequest, Revision, Rules, SessionId, SessionSerial, StoreRefusal, Txn, TxnOp,
+    Command, DeleteRange, KeyRange, KeyValue, Op, Outcome, Projection, QueryResult,
+    QueryResultBody, RangeRequest, RangeResult, Revision, Rules, SessionId, SessionSerial,
+    StoreRefusal, Txn, TxnOp, TxnOpResult,
 };
 use raft_server_protocol::wire::{Consistency, Request, RequestBody, ResponseBody};
 
@@ -24,7 +25,12 @@ fn data() -> DeleteRange {
 
 /// Writes `KEYS` keys that begin with `data/`.
 async fn fill(client: &Client) {
-    let puts: Vec<_> = (0..KEYS).map(|number| TxnOp::Put(put(&format!("data/{number}")))).collect();
+    fill_with(client, KEYS).await;
+}
+
+async fn fill_with(client: &Client, count: u64) {
+    let puts: Vec<_> =
+        (0..count).map(|number| TxnOp::Put(put(&format!("data/{number}")))).collect();
     for puts in puts.chunks(32 * KEYS_PER_TXN) {
         let txns = puts.chunks(KEYS_PER_TXN).map(|puts| {
             client.txn(Txn { compare: vec![], then: puts.to_vec(), otherwise: vec![] })
@@ -85,6 +91,86 @@ async fn follower_that_lags_keeps_a_large_deletion_out_of_the_log() {
     let command = Command::without_session(Op::DeleteRange(data()));
     let body = raw.call(1, RequestBody::Command(command)).await;
     assert!(matches!(body, ResponseBody::Refused(_)), "{body:?}");
+}
+
+/// More than two pages.
+const PAGED_KEYS: u64 = 2 * Rules::CURRENT.range.keys_default + 500;
+
+fn assert_whole(read: &RangeResult, count: u64) {
+    assert_eq!((read.kvs.len() as u64, read.count, read.more), (count, Some(count), false));
+    assert!(read.kvs.is_sorted_by(|one, next| one.key < next.key));
+}
+
+/// A program that copies a prefix does not look at `more`.
+#[tokio::test]
+async fn range_without_a_limit_returns_all_keys() {
+    let node = SingleNode::start().await;
+    let (client, all) = (node.client(), RangeRequest::new(data().range));
+    fill_with(&client, PAGED_KEYS).await;
+    let read = within(client.range(all.clone(), Consistency::Linearizable)).await.unwrap();
+    assert_whole(&read.value, PAGED_KEYS);
+    let long = client.long_range(all.clone(), Consistency::Linearizable, |_| {});
+    assert_eq!(within(long).await.unwrap(), read);
+    let page = RangeRequest { limit: Some(7), ..all };
+    let page = within(client.range(page, Consistency::Linearizable)).await.unwrap().value;
+    assert_eq!((page.kvs.len(), page.more), (7, true));
+}
+
+#[tokio::test]
+async fn range_of_a_transaction_has_all_keys_that_it_has_seen_or_fails() {
+    let node = SingleNode::start().await;
+    let client = node.client();
+    fill_with(&client, PAGED_KEYS).await;
+    let (get, add) = (TxnOp::Range(RangeRequest::new(data().range)), |key| TxnOp::Put(put(key)));
+    let run =
+        async |then| within(client.txn(Txn { compare: vec![], then, otherwise: vec![] })).await;
+    for (operations, added) in [
+        (vec![add("before"), get.clone(), add("later")], 0),
+        (vec![add("data/a"), get.clone(), add("later")], 1),
+        (vec![add("before"), get.clone(), add("data/b")], 1),
+    ] {
+        let results = run(operations).await.unwrap().value.results;
+        let TxnOpResult::Range(read) = &results[1] else { panic!("{results:?}") };
+        assert_whole(read, PAGED_KEYS + added);
+    }
+    let between = run(vec![add("data/c"), get, add("data/d")]).await;
+    assert!(matches!(between, Err(Error::OutputNotKept)));
+}
+
+/// Other clients write and compact between two pages.
+#[tokio::test]
+async fn pages_are_read_at_the_revision_of_the_first_one() {
+    let Setup { node, client } = Setup::new(Retry::WhenSafe);
+    let response = |revision, body| ResponseBody::Range {
+        result: QueryResult { revision: Revision(revision), body },
+        staleness_ms: Some(0),
+    };
+    let page = |key: &'static str, more| {
+        let (create_revision, mod_revision) = (Revision(2), Revision(2));
+        let (key, value) = (key.into(), key.into());
+        let kvs = vec![KeyValue { key, value, create_revision, mod_revision, version: 1 }];
+        QueryResultBody::Range(RangeResult { kvs, more, count: None })
+    };
+    let compacted = StoreRefusal::Compacted { compact_revision: Revision(8) };
+    let responses = async {
+        let mut connection = node.accept().await;
+        for (requested, response) in [
+            (None, response(7, page("old", true))),
+            (Some(Revision(7)), response(8, QueryResultBody::Refused(compacted))),
+            (None, response(9, page("a", true))),
+            (Some(Revision(9)), response(10, page("b", false))),
+        ] {
+            let Request { id, body } = connection.request().await;
+            let RequestBody::Range { request, .. } = body else { panic!("{body:?}") };
+            assert_eq!(request.revision, requested);
+            connection.respond(id, response).await;
+        }
+        connection
+    };
+    let read = client.range(RangeRequest::new(KeyRange::all()), Consistency::Linearizable);
+    let read = with_node(read, responses).await.0.unwrap();
+    assert_eq!(read.revision, Revision(9));
+    assert_whole(&read.value, 2);
 }
 
 /// Another client may compact the revision of the read at any time.

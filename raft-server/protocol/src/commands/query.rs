@@ -25,8 +25,8 @@ pub struct RangeRequest {
     pub range: KeyRange,
     /// The revision to read; the newest if `None`.
     pub revision: Option<Revision>,
-    /// The most keys to return; `None` selects the default of the store. The store returns fewer if
-    /// they exceed its bounds; `more` is set in both cases.
+    /// The most keys to return; the store returns fewer if they exceed its bounds, and sets `more` in
+    /// both cases. With `None` the store returns one page of its default size, and the client reads all pages.
     pub limit: Option<u64>,
     /// The parts of each key to return.
     pub projection: Projection,

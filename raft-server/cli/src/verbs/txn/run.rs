@@ -8,7 +8,7 @@ use raft_server_client::Revisioned;
 use raft_server_operations::config::saved_text;
 use raft_server_operations::terminal::stderr::note;
 use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
-use raft_server_protocol::commands::{Txn, TxnOpResult};
+use raft_server_protocol::commands::Txn;
 
 use super::parse;
 use crate::output::connect;
@@ -62,13 +62,6 @@ pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
     let (client, printer) = connect(&args.cluster)?;
     let Revisioned { revision, value } = client.txn(txn).await?;
     printer.txn(revision, &value, is_conditional).map_err(VerbError::Print)?;
-    for (number, result) in (1..).zip(&value.results) {
-        if let TxnOpResult::Range(found) = result
-            && found.more
-        {
-            note(format_args!("operation {number}: {} keys read, there are more", found.kvs.len()));
-        }
-    }
     Ok(if value.succeeded { Ended::Done } else { Ended::No })
 }
 
