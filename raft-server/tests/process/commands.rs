@@ -27,6 +27,9 @@ fn data_of_scripts_is_neither_cut_nor_executed() {
     cluster.succeed(&["txn", "put", "note", text, ";", "put", "number", "-5"]);
     assert_eq!([value(&cluster, "note"), value(&cluster, "number")], [text, "-5"]);
     assert_eq!(value(&cluster, "a1"), "kept");
+    let json = r#""a\nb""#;
+    cluster.succeed(&["txn", "--", "put", "note", json]);
+    assert_eq!(value(&cluster, "note"), json);
     cluster.run(&["txn", "put home http://h/#main; put b 1"]).expect(2, &["quote keys and values"]);
     // `-h` would print the help and succeed.
     cluster.run(&["put", "greeting", "-hello"]).expect(2, &[]);

@@ -15,24 +15,10 @@ pub(super) fn parse(text: &str) -> Result<Txn, SyntaxError> {
 }
 
 /// Parses a transaction that consists of several arguments. Each key and each value that is an argument of
-/// its own is taken as it is, unless it is quoted as a whole.
+/// its own is taken as it is.
 pub(super) fn parse_arguments(arguments: Vec<OsString>) -> Result<Txn, SyntaxError> {
     let (text, tokens) = lex_arguments(arguments);
     parse_tokens(&text, &tokens)
-}
-
-/// Whether one of several arguments is quoted as a whole, so that its quotes are syntax.
-pub(super) fn has_quoted_argument(arguments: Vec<OsString>) -> bool {
-    lex_arguments(arguments).1.iter().any(is_quoted_argument)
-}
-
-fn is_quoted_argument(token: &Token) -> bool {
-    let Some(Argument { bytes, token_count: 1 }) = &token.argument else { return false };
-    // Blanks and comments make no tokens. A comment would take the separator with it.
-    let with_separator = format!("{};", String::from_utf8_lossy(bytes));
-    matches!(token.kind, TokenKind::Quoted(_))
-        && matches!(bytes[..], [b'"', .., b'"'] | [b'\'', .., b'\''])
-        && lex(&with_separator).is_ok_and(|tokens| tokens.len() == 2)
 }
 
 fn parse_tokens(text: &str, tokens: &[Token]) -> Result<Txn, SyntaxError> {
@@ -204,32 +190,32 @@ impl Parser<'_> {
                 TokenKind::Sign(_) | TokenKind::Separator | TokenKind::Invalid(_) => false,
             });
         };
-        match kind {
-            TokenKind::Word(word) if bytes == word.as_bytes() => Ok(word != "else"),
-            TokenKind::Word(_) if bytes == "--prefix;" => Ok(false),
-            TokenKind::Quoted(_) if *token_count == 1 => Ok(true),
-            TokenKind::Separator if bytes.iter().all(|byte| b" \t\r\n;".contains(byte)) => {
-                Ok(false)
-            }
-            TokenKind::Word(_)
-            | TokenKind::Quoted(_)
-            | TokenKind::Sign(_)
-            | TokenKind::Separator
-            | TokenKind::Invalid(_) => Err(self.error(
+        let text = bytes.trim_ascii();
+        if text.is_empty() && !bytes.contains(&b'\n') {
+            return Err(self.error("the end of the range is empty: name one, or leave it out"));
+        }
+        let is_separator = text.iter().all(|byte| byte.is_ascii_whitespace() || *byte == b';');
+        if is_separator || ["else", "--prefix", "--prefix;"].iter().any(|it| bytes == it) {
+            return Ok(false);
+        }
+        // Several words may be the next operation after a forgotten `;`.
+        let is_word = matches!(kind, TokenKind::Word(word) if bytes == word.as_bytes());
+        let is_quoted = matches!(kind, TokenKind::Quoted(_)) && *token_count == 1;
+        if !is_word && !is_quoted {
+            return Err(self.error(
                 "this may be the end of the range or another operation: write the transaction as one \
                  argument",
-            )),
+            ));
         }
+        Ok(true)
     }
 
     /// The next token as a key or value. Keywords must be quoted.
     fn text_of(&mut self, what: &str) -> Result<Bytes, SyntaxError> {
-        let [token @ Token { kind, argument, .. }, rest @ ..] = self.tokens else {
+        let [Token { kind, argument, .. }, rest @ ..] = self.tokens else {
             return Err(self.error(&format!("expected {what}")));
         };
-        if let Some(Argument { bytes, token_count }) = argument
-            && !is_quoted_argument(token)
-        {
+        if let Some(Argument { bytes, token_count }) = argument {
             self.tokens = &self.tokens[*token_count..];
             return Ok(bytes.clone());
         }
@@ -394,6 +380,9 @@ mod tests {
             "#fff",
             "'Dune' #1 in 'books'",
             " 'a' ",
+            "'a b'",
+            r#""a\nb""#,
+            "''",
             "it's",
             "'a' or 'b'",
             "{\"a\": \"b\"}",
@@ -423,16 +412,6 @@ mod tests {
         assert_eq!(&put.value[..], b"\xff");
     }
 
-    /// Scripts for release 0.1.0 quote their values in this way.
-    #[test]
-    fn quotes_around_a_whole_argument_are_syntax() {
-        for quoted in ["'a b'", "\"a\\tb\"", "''"] {
-            let whole = parse(&format!("put k {quoted}")).unwrap();
-            assert_eq!(parse_words(&["put", "k", quoted]).unwrap(), whole);
-            assert!(has_quoted_argument(vec!["get".into(), quoted.into()]));
-        }
-    }
-
     #[test]
     fn transaction_may_be_split_into_arguments() {
         let whole = "if missing(a) and value(b)=1 then put a 1; del c d; get e --prefix else get a";
@@ -454,18 +433,18 @@ mod tests {
     /// Whether a variable is the end of the range or an operation must not depend on what it holds.
     #[test]
     fn end_of_a_range_is_never_an_operation() {
-        for end in ["; put b 1", "b c", "#b", "b;", "--prefix; del x", "--prefix #1", "else del x"]
-        {
+        let operations = ["put b 2", "del b", "; put b 1", "b; put c 1", "else del x"];
+        let others = ["", " ", "b c", "#b", "b;", "--prefix; del x", "--prefix #1"];
+        for end in operations.into_iter().chain(others) {
             assert!(parse_words(&["del", "a", end]).is_err(), "{end}");
+            assert!(parse_words(&["del a", end]).is_err(), "{end}");
         }
         assert_eq!(parse_words(&["del", "a", "--prefix;", "get", "b"]).unwrap().then.len(), 2);
-        let span = KeyRange::Span { start: "a".into(), end: "b".into() };
-        let delete = |range| TxnOp::DeleteRange(DeleteRange { range, prev_kv: false });
-        assert_eq!(parse_words(&["del", "a", "b"]).unwrap().then, [delete(span)]);
-        assert_eq!(
-            parse_words(&["del", "a", ""]).unwrap().then,
-            [delete(KeyRange::Key("a".into()))]
-        );
+        for end in ["b", "'b'", "\"b\"", "then"] {
+            let range = KeyRange::Span { start: "a".into(), end: end.into() };
+            let delete = TxnOp::DeleteRange(DeleteRange { range, prev_kv: false });
+            assert_eq!(parse_words(&["del", "a", end]).unwrap().then, [delete]);
+        }
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 use raft_server_client::Revisioned;
 use raft_server_operations::config::saved_text;
-use raft_server_operations::terminal::stderr::note;
 use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
 use raft_server_protocol::commands::Txn;
 
@@ -37,8 +36,8 @@ A line break separates operations like `;`. `#` after a blank starts a comment. 
 values that contain blanks, quotes or one of ( ) ; # = ! < >, and those that are keywords:
 'literal', or \"with escapes \\n \\t \\\\ \\\" \\x00\".
 
-Of several arguments, each that is a key or a value is taken as it is, so that no variable is
-executed. Only quotes around a whole argument are removed, with a note.
+Of several arguments, each that is a key or a value is taken as it is, with any quotes, so that no
+variable is changed or executed.
   raft-server txn put note \"$text\" ';' put time \"$now\"
 
 Example:
@@ -68,9 +67,6 @@ pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
 /// Parses the arguments, or standard input if there are none.
 fn transaction(mut arguments: Vec<OsString>) -> Result<Txn, VerbError> {
     let parsed = if arguments.len() > 1 {
-        if parse::has_quoted_argument(arguments.clone()) {
-            note(format_args!("quotes around a whole argument are not a part of its key or value"));
-        }
         parse::parse_arguments(arguments)
     } else {
         let bytes = match arguments.pop() {
