@@ -60,6 +60,31 @@ fn data_of_scripts_is_neither_cut_nor_executed() {
     cluster.stop();
 }
 
+/// An unset variable gives an empty argument.
+#[test]
+fn deletion_from_the_empty_key_needs_a_flag() {
+    let cluster = Cluster::led(1);
+    let count = || cluster.succeed(&["range", "--count-only", "-o", "raw"]);
+    for deletion in [
+        &["del", "--prefix", ""][..],
+        &["del", "", "--prefix"],
+        &["del", "", "--range-end", "z"],
+        &["txn", "--", "del", "", "--prefix"],
+        &["txn", "if missing(a) then get a else del '' z"],
+    ] {
+        cluster.succeed(&["put", "a", "1"]);
+        cluster.run(deletion).expect(2, &["add --all"]);
+        assert_eq!(count(), "1\n");
+        cluster.run(&[&deletion[..1], &["--all"], &deletion[1..]].concat());
+        assert_eq!(count(), "0\n", "{deletion:?}");
+    }
+    cluster.succeed(&["put", "a", "1"]);
+    cluster.succeed(&["del", "--all", "--prefix", "b"]);
+    assert_eq!(count(), "1\n");
+    cluster.succeed(&["del", "--all"]);
+    assert_eq!(count(), "0\n");
+}
+
 #[test]
 fn flags_and_variables_are_read_alike_by_all_commands() {
     let mut cluster = Cluster::led(1);

@@ -53,15 +53,18 @@ pub(crate) struct GetArgs {
 #[derive(Args, Debug)]
 pub(crate) struct DelArgs {
     /// The key, or the start of the range
-    #[arg(required_unless_present = "prefix", allow_negative_numbers = true)]
+    #[arg(required_unless_present_any = ["prefix", "all"], allow_negative_numbers = true)]
     key: Option<OsString>,
     /// Delete all keys that start with PREFIX or, without it, with KEY; if they are too many for one
     /// command, in steps
     #[arg(long, value_name = "PREFIX", num_args = 0..=1, conflicts_with = "range_end")]
     prefix: Option<Option<OsString>>,
     /// Delete all keys from KEY to END, without END; if they are too many, in steps
-    #[arg(long, value_name = "END")]
+    #[arg(long, value_name = "END", requires = "key")]
     range_end: Option<OsString>,
+    /// Permit an empty prefix, or an empty start of the range. Alone: delete every key
+    #[arg(long)]
+    all: bool,
     /// Print the deleted keys
     #[arg(long)]
     prev: bool,
@@ -169,8 +172,14 @@ pub(crate) async fn get(args: GetArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn del(args: DelArgs) -> Result<Ended, VerbError> {
+    let range = match (args.key, args.prefix) {
+        (None, None) => KeyRange::all(),
+        (key, prefix) => selected(key, prefix, args.range_end)?,
+    };
+    if !args.all {
+        deletion::check_start(&range)?;
+    }
     let (client, printer) = connect(&args.cluster)?;
-    let range = selected(args.key, args.prefix, args.range_end)?;
     let Revisioned { revision, value } =
         deletion::delete(&client, DeleteRange { range, prev_kv: args.prev }).await?;
     printer.deleted(revision, &value).map_err(VerbError::Print)?;

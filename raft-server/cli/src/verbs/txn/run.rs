@@ -7,12 +7,12 @@ use clap::Args;
 use raft_server_client::Revisioned;
 use raft_server_operations::config::saved_text;
 use raft_server_program::verbs::{ClusterArgs, Ended, VerbError};
-use raft_server_protocol::commands::Txn;
+use raft_server_protocol::commands::{Txn, TxnOp};
 
 use super::parse;
 use crate::output::connect;
-use crate::verbs::stdin;
 use crate::verbs::stdin::Wanted;
+use crate::verbs::{deletion, stdin};
 
 /// A transaction on standard input. A byte of a command has four characters at most.
 const INPUT: Wanted =
@@ -51,12 +51,22 @@ pub(crate) struct TxnArgs {
     /// The transaction [default: standard input]
     #[arg(allow_negative_numbers = true)]
     text: Vec<OsString>,
+    /// Permit `del` with an empty prefix, or an empty start of its range
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
 pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
     let txn = transaction(args.text)?;
+    for operation in txn.then.iter().chain(&txn.otherwise) {
+        if let TxnOp::DeleteRange(delete) = operation
+            && !args.all
+        {
+            deletion::check_start(&delete.range)?;
+        }
+    }
     let is_conditional = !txn.compare.is_empty();
     let (client, printer) = connect(&args.cluster)?;
     let Revisioned { revision, value } = client.txn(txn).await?;
