@@ -359,24 +359,24 @@ async fn witness_opens_no_state_machine_and_its_clients_reach_the_full_member() 
 
 #[tokio::test]
 async fn task_that_fails_or_panics_is_a_problem_of_a_node_that_keeps_serving() {
-    let site = Site::new();
+    let (site, (sender, mut servings)) = (Site::new(), mpsc::unbounded_channel());
     let service = service()
-        .task(async |_| Ok(()))
-        .task(async |_| Err("the port is in use".into()))
-        .task(async |_| panic!("a bug"));
+        .task(move |it| std::future::ready(sender.send(it).map_err(Into::into)))
+        .task(async |_| Err("cannot reach db://app:secret@db".into()))
+        .task(async |_| panic!("a secret value"));
     let running = site.start(service, "").await;
     let sum = site.client::<Sum>("web");
     assert_eq!(sum.propose(&Command::Add(1)).await.unwrap(), 1);
     let problem = sum.client().status_of(&site.address()).await.unwrap().problem.unwrap();
     assert!(problem.starts_with("task "), "{problem}");
-    let explanation = running.node.explain().await.to_string();
-    for part in [
-        "task 2 of the program has failed",
-        "in use",
-        "task 3 of the program has panicked",
-        "a bug",
-    ] {
+    let routes = servings.recv().await.unwrap().routes;
+    let explanation = get(routes.clone(), "/explain").await;
+    for part in ["task 2 of the program has failed", "task 3 of the program has panicked"] {
         assert!(explanation.contains(part), "{explanation}");
+    }
+    for path in ["/explain", "/v1/explain", "/v1/overview", "/v1/status", "/readyz?verbose"] {
+        let page = get(routes.clone(), path).await;
+        assert!(!page.contains("secret"), "{path}: {page}");
     }
     let problems = running.node.problems().await;
     assert!(problems.len() == 2 && problems.iter().all(|it| !it.kind.fails_readiness()));
@@ -456,7 +456,7 @@ async fn leader_whose_essential_task_is_down_is_not_ready_and_hands_over() {
     tokio::time::timeout(Duration::from_secs(60), leads(1 - first)).await.unwrap();
     let problems = node.problems().await;
     let down = problems.iter().find(|it| it.kind == ProblemKind::EssentialTaskDown).unwrap();
-    assert!(down.kind.fails_readiness() && down.text.contains("in use"), "{down}");
+    assert!(down.kind.fails_readiness() && !down.text.contains("in use"), "{down}");
 }
 
 /// The body of the response to a GET at these routes.

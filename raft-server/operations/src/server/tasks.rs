@@ -165,10 +165,10 @@ impl<Start: Fn(ShutdownSignal) -> Run, Report: Fn(Option<Problem>)> Supervised<S
     }
 
     async fn run_optional(&self) {
-        let Err((end, error)) = self.run_once().await else { return };
+        let Err(end) = self.run_once().await else { return };
         let number = self.number;
         let text = format!(
-            "task {number} of the program has {end}, and does not run before a restart: {error}"
+            "task {number} of the program has {end}, and does not run before a restart: the log has the reason"
         );
         (self.report)(Some(Problem::new(ProblemKind::TaskFailed, text)));
     }
@@ -190,12 +190,12 @@ impl<Start: Fn(ShutdownSignal) -> Run, Report: Fn(Option<Problem>)> Supervised<S
             if !self.signal.is_serving() {
                 return;
             }
-            let (end, error) = outcome.err().unwrap_or_else(|| {
-                tracing::error!(target: TARGET, number, "an essential task of the program has returned");
-                ("returned", "it must run until the shutdown".to_owned())
+            let end = outcome.err().unwrap_or_else(|| {
+                tracing::error!(target: TARGET, number, "an essential task of the program has returned: it must run until the shutdown");
+                "returned"
             });
             let text = format!(
-                "essential task {number} of the program has {end}, and is restarted: {error}"
+                "essential task {number} of the program has {end}, and is restarted: the log has the reason"
             );
             (self.report)(Some(Problem::new(ProblemKind::EssentialTaskDown, text)));
             if began.elapsed() >= PAUSE_MAX {
@@ -206,8 +206,8 @@ impl<Start: Fn(ShutdownSignal) -> Run, Report: Fn(Option<Problem>)> Supervised<S
         }
     }
 
-    /// A failure is a verb and a reason.
-    async fn run_once(&self) -> Result<(), (&'static str, String)> {
+    /// A failure is a verb. Only the log gets its reason, which may contain a secret: the HTTP port shows problems to anybody.
+    async fn run_once(&self) -> Result<(), &'static str> {
         let task = async { (self.start)(self.signal.clone()).await };
         let (end, error) = match AssertUnwindSafe(task).catch_unwind().await {
             Ok(Ok(())) => return Ok(()),
@@ -220,7 +220,7 @@ impl<Start: Fn(ShutdownSignal) -> Run, Report: Fn(Option<Problem>)> Supervised<S
         } else {
             tracing::warn!(target: TARGET, %error, number, "a task has {end} during the shutdown");
         }
-        Err((end, error))
+        Err(end)
     }
 }
 
