@@ -175,14 +175,17 @@ fn every_member_logs_changes_of_access_without_secrets() {
     for node in nodes.cluster.ids() {
         for change in [
             r#"add user "test""#,
-            r#"grant READWRITE on the keys from "app/" up to "app0" to role "app""#,
+            r#"grant READWRITE on a range of keys to role "app""#,
             r#"change the password of user "test" by="root""#,
             r#"disable authentication by="root""#,
         ] {
             nodes.cluster.until_logged(node, &format!("access changed: {change}"));
         }
         let log = nodes.cluster.log(node);
-        assert!(!["new-secret", "$2a$", root.as_str()].iter().any(|it| log.contains(it)), "{log}");
+        assert!(
+            !["new-secret", "$2a$", "app0", root.as_str()].iter().any(|it| log.contains(it)),
+            "{log}"
+        );
     }
     for end in ["failed: etcdserver: permission denied", "succeeded from=127."] {
         nodes.cluster.until_logged(1, &format!("request to disable authentication has {end}"));

@@ -153,7 +153,8 @@ fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged()
 
 #[test]
 fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
-    let settings = "log_format = \"json\"\nslow_request_time = \"20ms\"\ncheck_quorum = false\n";
+    let settings =
+        "log_format = 'json'\nslow_request_time = '20ms'\ncheck_quorum = false\nlog_keys = true\n";
     // A follower alone cannot elect another leader after its pause.
     let nodes = Nodes::started_with(2, settings);
     // The nodes write their own records, which must not be taken for the put.
@@ -179,4 +180,27 @@ fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
     assert!(millis("commit") >= 50.0, "{line}");
     let sum: f64 = ["admit", "append", "commit", "apply", "respond"].map(millis).iter().sum();
     assert!((sum - millis("total")).abs() < 1.0, "{line}");
+}
+
+/// A key may be a token, and more people read a log than the store.
+#[test]
+fn keys_are_logged_only_on_request() {
+    for (setting, is_logged) in [("", false), ("log_keys = true\n", true)] {
+        let settings = format!("log_format = 'json'\nslow_request_time = '1ns'\n{setting}");
+        let nodes = Nodes::started_with(1, &settings);
+        let is_put_logged = || {
+            nodes.put(1, "token/etcd", "1");
+            slow_lines(&nodes.cluster, 1).iter().any(|it| it["index"].is_u64())
+        };
+        until_true(is_put_logged, || nodes.cluster.log(1));
+        nodes.ok(1, "auth/role/add", &json!({ "name": "app" }));
+        let grant = json!({ "name": "app", "perm": { "key": bytes("token/granted") } });
+        nodes.ok(1, "auth/role/grant", &grant);
+        let log = until_contains(|| nodes.cluster.log(1), "request to grant READ");
+        assert_eq!(
+            ["token/etcd", "token/granted"].map(|it| log.contains(it)),
+            [is_logged; 2],
+            "{log}"
+        );
+    }
 }

@@ -22,17 +22,19 @@ pub(crate) struct RequestReports {
     reporter: Arc<RequestReporter>,
     reports: mpsc::Receiver<RequestReport>,
     traces: Option<TraceSettings>,
+    logs_keys: bool,
 }
 
 impl RequestReports {
     /// Makes the ports with these options report their requests, if the settings need any report.
     pub(crate) fn of(settings: &RequestSettings, options: &mut ServiceOptions) -> Self {
-        let RequestSettings { slow_time, traces } = settings.clone();
+        let RequestSettings { slow_time, logs_keys, traces } = settings.clone();
         let (reporter, reports) =
             RequestReporter::new(slow_time, traces.as_ref().map(|it| it.one_in));
         let reporter = Arc::new(reporter);
         options.reporter = (slow_time.is_some() || traces.is_some()).then(|| Arc::clone(&reporter));
-        Self { reporter, reports, traces }
+        options.logs_keys = logs_keys;
+        Self { reporter, reports, traces, logs_keys }
     }
 
     /// Serves the reports in a task, until the node stops.
@@ -60,7 +62,10 @@ impl RequestReports {
                 biased;
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 report = self.reports.recv() => {
-                    let Some(report) = report else { return };
+                    let Some(mut report) = report else { return };
+                    if !self.logs_keys {
+                        report.key = None;
+                    }
                     if report.is_traced && let Ok(place) = traced.try_reserve() {
                         place.send(report.clone());
                     }

@@ -194,9 +194,16 @@ impl Shards {
             (latest_within(&keys, named), true);
         let founded = self.clone().found(record, backup.clone(), pieces.clone());
         self.local.parts.machine.complete(founded).await.ok_or(GroupError::HostStopped)??;
-        pieces.iter().for_each(
-            |piece| tracing::warn!(target: TARGET, %group, "a shard is restored: {piece}"),
-        );
+        for Piece { shard, last, .. } in &pieces {
+            tracing::warn!(
+                target: TARGET,
+                %group,
+                "a shard is restored with keys as shard {} had them after entry {} of term {}: later writes are lost",
+                shard.group,
+                last.index,
+                last.term
+            );
+        }
         Ok(pieces)
     }
 

@@ -10,6 +10,8 @@ use hyper::Uri;
 pub struct RequestSettings {
     /// The time from which a request is slow; `None` if none is.
     pub slow_time: Option<Duration>,
+    /// Whether lines of the log may contain keys.
+    pub logs_keys: bool,
     /// `None` if no request is traced.
     pub traces: Option<TraceSettings>,
 }

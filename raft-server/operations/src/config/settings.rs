@@ -545,6 +545,9 @@ settings! {
         /// most one such line per second. 0 disables these lines.
         slow_request_time for KeyValue: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
             value(Span(SLOW_REQUEST_TIME)), "0 or more";
+        /// Log up to 100 bytes of the key of a slow request, and of the keys of a permission that a client grants or
+        /// revokes. Whoever reads the log then sees those keys.
+        log_keys for KeyValue: bool, "RAFT_SERVER_LOG_KEYS", Boolean, value(bool::default()), "-";
     }
     "Flight recorder" {
         /// The memory for the flight recorder, which records the node's last minutes of activity without keys or

@@ -55,6 +55,8 @@ pub struct ServiceOptions {
     pub limits: ServiceLimits,
     /// What reports slow and traced requests of both ports. Without it none is timed.
     pub reporter: Option<Arc<RequestReporter>>,
+    /// Whether the log line about a request that changes a permission names its keys.
+    pub logs_keys: bool,
 }
 
 /// What one identity may hold. The identity of a caller is its user, or else the name in its certificate, or else
@@ -92,6 +94,7 @@ impl Default for ServiceOptions {
             quota_bytes: None,
             limits: ServiceLimits::default(),
             reporter: None,
+            logs_keys: false,
         }
     }
 }

@@ -94,7 +94,8 @@ impl Accounts {
         caller: &Caller,
         change: Change,
     ) -> Result<HeaderResponse, Error> {
-        let described = change.describe();
+        let described =
+            if self.options().logs_keys { change.describe_with_keys() } else { change.describe() };
         let changed = self.propose_auth_change(caller, change).await;
         self.auth.access_log.on_change(caller.origin(), &described, changed.as_ref().err());
         changed

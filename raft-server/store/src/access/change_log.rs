@@ -12,9 +12,21 @@ const TARGET: &str = "raft_server::access";
 const SHOWN_MAX: usize = 100;
 
 impl Change {
-    /// What it requests, such as `add user "web"`.
+    /// What it requests, such as `add user "web"`. It names no key.
     #[must_use]
     pub fn describe(&self) -> String {
+        self.describe_with(|_, end| {
+            if end.is_empty() { "a key" } else { "a range of keys" }.to_owned()
+        })
+    }
+
+    /// The same, with the keys of a permission.
+    #[must_use]
+    pub fn describe_with_keys(&self) -> String {
+        self.describe_with(keys)
+    }
+
+    fn describe_with(&self, keys: fn(&[u8], &[u8]) -> String) -> String {
         match self {
             Self::SetEnabled(true) => "enable authentication".to_owned(),
             Self::SetEnabled(false) => "disable authentication".to_owned(),

@@ -20,6 +20,7 @@ pub(super) fn requests(settings: &Settings, findings: &mut Findings) -> RequestS
     });
     RequestSettings {
         slow_time: Some(slow_time).filter(|time| !time.is_zero()),
+        logs_keys: settings.log_keys.unwrap_or_default(),
         traces: endpoint.zip(one_in).map(|(endpoint, one_in)| TraceSettings { endpoint, one_in }),
     }
 }
