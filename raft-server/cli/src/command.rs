@@ -49,6 +49,9 @@ pub fn run() -> ExitCode {
         let outcome = etcd::run(etcd::EtcdArgs { flags: flags.to_vec() });
         return outcome.unwrap_or_else(|failure| failure.report(&[]));
     }
+    if let Some(outcome) = verbs::lock_guard::run(&arguments) {
+        return outcome.unwrap_or_else(|failure| failure.report(&[]));
+    }
     let command = ORDER.split(' ').enumerate().fold(Cli::command(), |all, (place, name)| {
         all.mut_subcommand(name, |command| command.display_order(place))
     });

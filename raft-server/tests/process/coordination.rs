@@ -1,6 +1,6 @@
 //! `watch`, `lease`, `lock` and `elect` as scripts use them.
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::cluster::Cluster;
 use super::program::Piped;
@@ -56,4 +56,57 @@ fn command_runs_only_while_its_lock_is_held() {
     assert_eq!(cluster.succeed(&["lease", "list"]), "");
     assert_eq!(listener.line(), "nobody leads");
     cluster.stop();
+}
+
+/// Prints the id of the guard once a child in the command's group and a daemon run. All have the same standard output.
+#[cfg(target_os = "linux")]
+const WITH_CHILDREN: &str =
+    r#"(sleep 20; echo child) & setsid sh -c "echo $PPID; sleep 20; echo daemon" & wait"#;
+
+/// The kernel kills a process when memory is short, and a supervisor after a timeout.
+#[cfg(target_os = "linux")]
+#[test]
+fn command_and_its_children_end_with_a_holder_that_is_killed() {
+    let cluster = Cluster::led(1);
+    for verb in [&["lock", "job"][..], &["elect", "scheduler", "here"]] {
+        let holder = start(&cluster, &[verb, &["--", "sh", "-c", WITH_CHILDREN]].concat());
+        holder.line();
+        holder.process.signal(Signal::KILL);
+        holder.expect_no_further_line();
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn command_ends_with_its_guard() {
+    let cluster = Cluster::led(1);
+    let kill = |id: String| kill_process(Pid::from_raw(id.parse().unwrap()).unwrap(), Signal::KILL);
+    let holder = start(&cluster, &["lock", "a", "--", "sh", "-c", WITH_CHILDREN]);
+    kill(holder.line()).unwrap();
+    holder.expect_no_further_line();
+    assert_eq!(holder.code(), Some(137));
+
+    // Neither of the two gets to act.
+    let holder = start(&cluster, &["lock", "b", "--", "sh", "-c", "echo $PPID; exec sleep 600"]);
+    let guard = holder.line();
+    holder.process.signal(Signal::STOP);
+    kill(guard).unwrap();
+    holder.process.signal(Signal::KILL);
+    holder.expect_no_further_line();
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn command_gets_the_signals_of_its_holder_and_leaves_only_daemons_behind() {
+    let cluster = Cluster::led(1);
+    let script = r#"trap 'exit 7' TERM; timeout 30 sh -c 'sleep 20; echo child' &
+        setsid timeout 60 sh -c 'echo started; until [ -e "$0" ]; do sleep 0.1; done; echo daemon' "$0" & wait"#;
+    let file = cluster.path("released");
+    let holder = start(&cluster, &["lock", "a", "--", "sh", "-c", script, file.to_str().unwrap()]);
+    assert_eq!(holder.line(), "started");
+    holder.process.signal(Signal::TERM);
+    cluster.succeed(&["lock", "a", "--", "touch", file.to_str().unwrap()]);
+    assert_eq!(holder.line(), "daemon");
+    holder.expect_no_further_line();
+    assert_eq!(holder.code(), Some(7));
 }

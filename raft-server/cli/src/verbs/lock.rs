@@ -23,7 +23,8 @@ use crate::output::{Printer, connect};
 /// The part of `--help` that documents the exit codes of these commands.
 pub(crate) const HELP: &str = "\
 COMMAND gets the variables RAFT_LOCK_KEY and RAFT_LOCK_REVISION; the revision is above that of
-every earlier holder. It is killed if the lock is lost. Signals that end a process are passed on.
+every earlier holder. It is killed, with its child processes, if the lock is lost or this process
+is killed. Signals that end a process are passed on.
 
 Exit codes:
    0  released after SIGTERM or SIGINT; with COMMAND, its exit code

@@ -1,21 +1,19 @@
 //! Runs a program for as long as a lock is held.
 
 use std::ffi::{OsStr, OsString};
-use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 
 use raft_server_client::Lock;
 use raft_server_operations::process::signals::Signals;
 use raft_server_program::verbs::{Ended, VerbError};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
-use tokio::signal::unix::{SignalKind, signal};
 
-/// Shells add this to the number of the signal that has ended a program.
-const SIGNALLED: i32 = 128;
+use super::descendants::{Descendants, Reach};
+use super::lock_guard::{FurtherSignals, LOST, ended, guard_of, handler, has_group};
 
-/// Runs a program, and kills it if the lock is lost.
+/// Runs a program under a guard, which kills it if the lock is lost or this process ends.
 pub(super) async fn run_while_held(
     what: &'static str,
     lock: &Lock,
@@ -23,56 +21,41 @@ pub(super) async fn run_while_held(
     signals: &mut Signals,
 ) -> Result<Ended, VerbError> {
     let failed = |source| VerbError::Program { name: program.display().to_string(), source };
-    let mut command = Command::new(program);
-    command.args(arguments).kill_on_drop(true);
+    let mut command = Command::from(guard_of(program, arguments));
     command.env("RAFT_LOCK_KEY", OsStr::from_bytes(lock.key()));
     command.env("RAFT_LOCK_REVISION", lock.revision().to_string());
-    // In a group of its own, its children end with it. But it could not read from a terminal there.
-    let has_group = !std::io::stdin().is_terminal();
-    if has_group {
-        command.process_group(0);
-    }
-    let handler = |kind| signal(kind).map_err(VerbError::Runtime);
-    let mut hangup = (!ignores_hangups()).then(|| handler(SignalKind::hangup())).transpose()?;
-    let mut quit = handler(SignalKind::quit())?;
+    let mut further = FurtherSignals::install()?;
     // Ctrl-Z would stop the renewals, and not the program.
-    let stop = SignalKind::from_raw(Signal::TSTP.as_raw());
-    let _ignored = has_group.then(|| handler(stop)).transpose()?;
+    let _ignored = has_group().then(|| handler(Signal::TSTP)).transpose()?;
+    let descendants = Descendants::adopt().map_err(failed)?;
     if !lock.is_held() {
         return Err(VerbError::Lost { what, loss: lock.lost().await });
     }
-    let mut child = command.spawn().map_err(failed)?;
-    let process = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-    let kill = if has_group { kill_process_group } else { kill_process };
-    // It fails only if the program has ended.
-    let send = |signal| process.map(|process| kill(process, signal).is_ok());
-    let status = loop {
-        let signal = tokio::select! {
+    let mut guard = command.spawn().map_err(failed)?;
+    let process = guard.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+    // It fails only if the guard has ended.
+    let send = |signal| process.map(|process| kill_process(process, signal).is_ok());
+    let loss = loop {
+        tokio::select! {
             biased;
             loss = lock.lost() => {
-                send(Signal::KILL);
-                child.wait().await.map_err(failed)?;
-                return Err(VerbError::Lost { what, loss });
+                send(LOST);
+                send(Signal::CONT);
+                break Some(loss);
             }
-            status = child.wait() => break status.map_err(failed)?,
-            name = signals.next() => if name == "SIGINT" { Signal::INT } else { Signal::TERM },
-            Some(()) = async { hangup.as_mut()?.recv().await } => Signal::HUP,
-            _ = quit.recv() => Signal::QUIT,
-        };
-        send(signal);
+            _ = guard.wait() => break None,
+            signal = further.next(signals) => {
+                send(signal);
+            }
+        }
     };
-    if has_group {
-        // What it has left behind would run beside the next holder.
-        send(Signal::KILL);
+    let status = guard.wait().await.map_err(failed)?;
+    // A guard that was killed has left its work to this process.
+    if loss.is_some() || status.signal().is_some() {
+        descendants.kill(Reach::All);
     }
-    let code = status.code().or_else(|| status.signal().map(|signal| SIGNALLED + signal));
-    Ok(Ended::Exited(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
-}
-
-/// Whether this process runs under `nohup`. A handler would undo that, also for the program.
-pub(super) fn ignores_hangups() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (Signal::HUP.as_raw() - 1)) != 0)
+    match loss {
+        Some(loss) => Err(VerbError::Lost { what, loss }),
+        None => Ok(ended(status.code(), status.signal())),
+    }
 }

@@ -2,11 +2,13 @@
 
 mod bench;
 mod deletion;
+mod descendants;
 mod etcd_access;
 mod etcd_port;
 mod keys;
 mod leases;
 mod lock;
+pub(crate) mod lock_guard;
 mod locked_child;
 mod stdin;
 mod txn;

@@ -5,7 +5,7 @@ use std::io;
 use raft_server_operations::process::signals::Signals;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::verbs::locked_child::ignores_hangups;
+use crate::verbs::lock_guard::ignores_hangups;
 
 /// SIGINT, SIGTERM, and the loss of the terminal unless the command runs under `nohup`.
 #[derive(Debug)]
