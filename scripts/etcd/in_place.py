@@ -35,6 +35,8 @@ class Cluster:
         self.numbers = itertools.count()
         # The revision of each key whose write was acknowledged.
         self.acknowledged: dict[str, str] = {}
+        # The program of etcd that has run last.
+        self.etcd_program: str | Path = "etcd"
 
     def process(self, member: int) -> str:
         return f"{self.name}-{member}"
@@ -53,6 +55,8 @@ class Cluster:
             "--listen-client-urls", client, "--advertise-client-urls", client]
 
     def start(self, program: Sequence[str | Path], members: Sequence[int]) -> None:
+        if program[0] != SERVER:
+            self.etcd_program = program[0]
         for member in members:
             self.trial.start(self.process(member), [*program, *self.flags(member)])
         for member in members:
@@ -111,6 +115,13 @@ class Cluster:
         found, expected = voters(), sorted(map(self.url, self.members))
         self.trial.check(f"{self.name} has etcd's voters", found == expected, f"{len(found)} of {len(expected)}")
 
+    def check_fence(self, member: int) -> None:
+        name = self.process(member)
+        said = refusal(self.trial, [self.etcd_program, *self.flags(member)])
+        self.trial.check(f"{name}: etcd refuses to start", "snap" in said and "not a directory" in said, said[-60:])
+        is_copied = (self.trial.directory / name / "member/snap/db").exists()
+        self.trial.check(f"{name}: no job can copy etcd's database", not is_copied, "member/snap/db")
+
     def take_over(self, *groups: Sequence[int]) -> None:
         """Starts raft-server on one group of members after the other, and checks every member."""
         before = self.files()
@@ -126,7 +137,11 @@ class Cluster:
         self.check_members()
         for member in self.members:
             self.trial.kill(self.process(member))
-        self.trial.check(f"{self.name}: etcd's files are unchanged", self.files() == before, f"{len(before)} files")
+        for member in self.members:
+            self.check_fence(member)
+            self.trial.output([SERVER, "unfence", "--data-dir", self.process(member)])
+        is_unchanged = self.files() == before
+        self.trial.check(f"{self.name}: etcd's files are given back unchanged", is_unchanged, f"{len(before)} files")
 
 
 def refusal(trial: Trial, command: Sequence[str | Path]) -> str:
@@ -145,6 +160,11 @@ def steps(etcd: str, trial: Trial, _: object) -> None:
         trial.check(f"{name}: a running etcd is refused", "etcd is using it" in said, said[-60:])
         cluster.interrupt_writes(cluster.members, lambda process: process.kill())
         cluster.take_over(cluster.members)
+        cluster.start([etcd], cluster.members)
+        found = cluster.call(0, "kv/range", key=encode("key/"), range_end=encode("key0"), count_only=True)
+        trial.check(f"{name}: etcd serves them again", int(found["count"]) >= WRITES, f"{found['count']} keys")
+        for member in cluster.members:
+            trial.kill(cluster.process(member))
 
     cluster = Cluster(trial, "stale", 3)
     cluster.start([etcd], cluster.members)

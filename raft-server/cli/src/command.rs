@@ -12,7 +12,7 @@ use crate::product::KeyValueServer;
 use crate::{etcd, import, verbs};
 
 /// The commands in the order of the help.
-const ORDER: &str = "serve etcd dev init check cert config log snapshot import recover put get del range txn watch lease lock \
+const ORDER: &str = "serve etcd dev init check cert config log snapshot import unfence recover put get del range txn watch lease lock \
     elect compact compact-log backup status top explain log-level record members settings transfer completions manual-pages bench";
 
 /// A replicated key-value store on Raft.
@@ -33,6 +33,8 @@ enum Command {
     /// Make the data directory of a member of a new cluster out of a snapshot of etcd, or keep that cluster in step
     /// with a running etcd
     Import(Box<import::ImportArgs>),
+    /// Give etcd its files back after an in-place migration, so that it can start with the data from before
+    Unfence(etcd::UnfenceArgs),
     #[command(flatten)]
     Verb(verbs::Verb),
     /// Check whether a cluster keeps up with a load, or measure it under a load of your own
@@ -59,6 +61,7 @@ pub fn run() -> ExitCode {
         Command::Operation(operation) => operation.run(KeyValueServer, called),
         Command::Etcd(args) => etcd::run(args),
         Command::Import(args) => import::run(*args).map(|()| ExitCode::SUCCESS),
+        Command::Unfence(args) => etcd::unfence(&args).map(|()| ExitCode::SUCCESS),
         Command::Verb(verb) => verb.run(),
         Command::Bench(args) => verbs::bench(&args),
     })

@@ -14,14 +14,18 @@ use raft_server_program::verbs::OpenEtcd;
 use raft_server_program::{CheckFiles, Product, Skip, SkipCommand};
 use raft_server_store::{COMMAND_RULES, MemoryBounds, RevisionFloor, Version4, Version6};
 
-use crate::{snapshot, verbs};
+use crate::{etcd, snapshot, verbs};
 
 pub(crate) struct KeyValueServer;
 
 impl Product for KeyValueServer {
     type Storage = KvStorage;
     const ETCD: OpenEtcd = Some(verbs::open_etcd);
-    const CHECK_ETCD_FILES: CheckFiles = check_etcd_files;
+    const CHECK_ETCD_FILES: CheckFiles = |config| {
+        let mut warnings = check_etcd_files(config)?;
+        warnings.extend(etcd::upgrade_warning(&config.data_dir));
+        Ok(warnings)
+    };
     const CHECK_ETCD_CERTIFICATE: CheckFiles = check_etcd_certificate;
     const SKIP: Option<SkipCommand> = Some(skip_command);
 

@@ -18,6 +18,7 @@
 //! # }
 //! ```
 
+pub mod etcd_fence;
 pub mod loopback;
 pub mod member_directory;
 pub mod metrics;

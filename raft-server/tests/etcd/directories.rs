@@ -50,7 +50,7 @@ fn only_member_of_a_killed_etcd_begins_with_the_writes_in_its_log() {
         members.start(0, "");
         members.assert_value(0, "", "second");
         assert_eq!(range(&members, 0)["header"]["revision"], "4");
-        until_contains(|| members.log(0), "member/snap/db has none of this node's writes");
+        until_contains(|| members.log(0), "snap.kept-1, and have none of this node's writes");
     }
 }
 
@@ -77,9 +77,12 @@ fn members_of_a_stopped_etcd_begin_with_the_latest_log_of_a_majority_and_leave_i
     (0..3).for_each(|member| members.start(member, ""));
     (0..3).for_each(|member| members.assert_value(member, "", "later"));
     assert_eq!(range(&members, 1)["header"]["cluster_id"], "77");
+    for member in 0..3 {
+        members.kill(member);
+        members.unfence(member).success();
+    }
     assert!(before == [0, 1, 2].map(|member| files(&members, member)));
 
-    members.kill(1);
     write_member(&members, (1, 3), 77, &saved, &values);
     members.start(1, "");
     assert!(members.refusal(1).contains("was written or replaced"));
@@ -229,6 +232,7 @@ fn chosen_member_whose_node_is_deleted_does_not_begin_again_unasked() {
     for name in ["log", "store", "snapshots"] {
         let _ = fs::remove_dir_all(members.path("m0.etcd").join(name));
     }
+    members.unfence(0).success();
     members.start(2, "");
     members.start(0, "");
     assert!(members.refusal(0).contains("the node that has the later writes is missing"));
@@ -272,6 +276,7 @@ fn each_restore_of_one_snapshot_counts_and_deleting_it_discards_nothing() {
     members.start(0, "");
     members.assert_value(0, "", "last");
     members.kill(0);
+    members.unfence(0).success();
     fs::write(members.path("m0.etcd/member/snap/db"), database("of etcd")).unwrap();
     members.start(0, "");
     assert!(members.refusal(0).contains("was written or replaced"));
@@ -330,18 +335,22 @@ fn restored_member_without_member_gives_way_to_another_cluster_only_if_it_was_ad
 
 /// Replaces only `snap` and `wal` of the only member.
 fn restore_inside_member(members: &Members, database: &[u8]) {
-    let files =
-        ["raft-server", "raft-server.run"].map(|it| members.path("m0.etcd/member").join(it));
-    let kept = files.map(|file| fs::read(&file).map(|content| (file, content)));
+    let [member, earlier] = ["m0.etcd/member", "earlier"].map(|it| members.path(it));
+    fs::rename(&member, &earlier).unwrap();
     restore(members, 0, 1, 77, database);
-    for (file, content) in kept.into_iter().flatten() {
-        fs::write(file, content).unwrap();
+    for name in fs::read_dir(&earlier).unwrap().map(|it| it.unwrap().file_name()) {
+        if name != "snap" && name != "wal" {
+            fs::rename(earlier.join(&name), member.join(&name)).unwrap();
+        }
     }
+    fs::remove_dir_all(earlier).unwrap();
 }
 
 fn move_snap_and_wal(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for name in ["snap", "wal"] {
+        // A start without them has put a fence there.
+        let _ = fs::remove_file(to.join(name));
         fs::rename(from.join(name), to.join(name)).unwrap();
     }
 }
@@ -384,7 +393,7 @@ fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
         if value == "second" {
             move_snap_and_wal(&member, &aside);
         } else {
-            fs::copy(member.join("snap/raft-server"), member.join("raft-server")).unwrap();
+            fs::copy(member.join("snap.kept-1/raft-server"), member.join("raft-server")).unwrap();
         }
         members.start(0, "");
         members.assert_value(0, "", value);
@@ -395,7 +404,7 @@ fn snap_of_an_earlier_node_is_refused_with_the_way_to_either_node() {
     move_snap_and_wal(&members.path("second"), &member);
     members.start(0, "");
     assert!(members.refusal(0).contains("That node is not here"));
-    fs::remove_file(member.join("snap/raft-server")).unwrap();
+    fs::remove_file(member.join("snap.kept-2/raft-server")).unwrap();
     members.start(0, "");
     members.assert_value(0, "", "other");
 }
@@ -494,6 +503,7 @@ fn node_without_a_record_of_member_starts_unless_its_release_refused_too() {
     members.kill(0);
     NodeRecord::update(&members.path("m0.etcd"), |record| record.member = None).unwrap();
     fs::remove_file(members.path("m0.etcd/member/raft-server")).unwrap();
+    fs::remove_file(members.path("m0.etcd/member/snap")).unwrap();
     fs::create_dir(members.path("m0.etcd/member/snap")).unwrap();
     fs::write(members.path("m0.etcd/member/snap/db"), other).unwrap();
     let file = fs::File::open(members.path("m0.etcd/member/snap/db")).unwrap();
@@ -535,6 +545,7 @@ fn data_that_etcd_writes_beside_the_mark_does_not_supersede_the_node() {
     members.start(0, "");
     members.put(0, "own");
     members.kill(0);
+    fs::remove_file(&snap).unwrap();
     fs::create_dir(&snap).unwrap();
     fs::write(snap.join("db"), database("of etcd")).unwrap();
     members.start(0, "");

@@ -19,7 +19,7 @@ use crate::http_text::{json_call, request};
 use crate::process::cluster::capture;
 use crate::process::notifications::Notifications;
 use crate::process::poll::{ended, until_blocking, until_contains};
-use crate::process::program::{BINARY, finish, program, shell};
+use crate::process::program::{BINARY, Finished, finish, program, shell};
 use crate::process::tls_files::write_certificate;
 
 /// Members `m0`, `m1` and so on. Dropping this kills them.
@@ -117,6 +117,10 @@ impl Members {
 
     pub(crate) fn kill(&mut self, member: usize) {
         self.running.remove(&member);
+    }
+
+    pub(super) fn unfence(&self, member: usize) -> Finished {
+        finish(program(&["unfence", "--data-dir"]).arg(self.path(&format!("m{member}.etcd"))))
     }
 
     /// Stops a member cleanly.
@@ -468,5 +472,5 @@ fn directory_of_etcd_without_a_log_is_refused_with_the_command_after_which_the_s
     finish(&mut shell(&format!("\"$0\" {arguments}"))).success();
     members.start(0, "--data-dir it's");
     members.assert_value(0, "", "1");
-    assert_eq!(fs::read(of_etcd.join("snap/db")).unwrap(), database);
+    assert_eq!(fs::read(of_etcd.join("snap.kept-1/db")).unwrap(), database);
 }

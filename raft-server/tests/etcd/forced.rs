@@ -141,6 +141,7 @@ fn forced_member_whose_node_is_lost_does_not_force_the_data_of_etcd_again_unaske
     for name in ["IDENTITY", "log", "store", "snapshots"] {
         fs::rename(members.path("m0.etcd").join(name), members.path(name)).unwrap();
     }
+    members.unfence(0).success();
     members.start(0, "--force-new-cluster");
     assert!(members.refusal(0).contains("the node that has the later writes is missing"));
     fs::remove_file(members.path("m0.etcd/etcd-promise")).unwrap();

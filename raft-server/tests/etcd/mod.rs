@@ -9,6 +9,7 @@ mod connection;
 mod corruption;
 mod directories;
 mod etcd_files;
+mod fence;
 pub(crate) mod flags;
 mod floors;
 mod following;

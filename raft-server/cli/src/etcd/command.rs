@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use raft_server_daemon::member_directory::ETCD_DATABASE;
+use raft_server_daemon::etcd_fence::kept_directory;
 use raft_server_operations::config::{self, Config, Settings, Warning};
 use raft_server_operations::data::node_record::NodeRecord;
 use raft_server_operations::process::exit::{Cause, Exit, Failure};
@@ -114,12 +114,11 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
         Readiness::Serving,
         notes.into_iter().chain(warnings),
         |node| {
-            let database = path.join(ETCD_DATABASE);
-            if database.exists() {
+            if let Some(kept) = kept_directory(path) {
                 tracing::info!(
                     target: TARGET,
-                    "{} has none of this node's writes, so a copy of it is no backup: use `etcdctl snapshot save`",
-                    database.display()
+                    "etcd is fenced, until `raft-server unfence`. Its files are kept in {}, and have none of this node's writes: for a backup use `etcdctl snapshot save`",
+                    kept.display()
                 );
             }
             removal::wait(node)

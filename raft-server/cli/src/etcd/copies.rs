@@ -1,10 +1,10 @@
 //! Notices that an earlier copy of `member` was put back. To etcd that is a restore, but the copy has none of the node's
-//! writes. Only a `member` with the node's mark is written to, and so never one of a stopped etcd.
+//! writes. Only a `member` with the node's mark gets a number, and so never one of a stopped etcd.
 
 use std::path::Path;
 
 use raft_server_daemon::member_directory::{
-    MemberDirectory, RUN, SNAP_MARK, read_mark, read_run, read_snap_mark, write_run,
+    MemberDirectory, RUN, read_mark, read_run, read_snap_mark, snap_mark, write_run,
 };
 use raft_server_daemon::server::superseded::{self, StoppedNode};
 use raft_server_operations::data::node_record::NodeRecord;
@@ -40,9 +40,11 @@ pub(super) fn check_snap(data_dir: &Path, record: &NodeRecord) -> Result<(), Fai
         mark: Some(other),
         ..raft_server_daemon::member_directory::read_member(data_dir)?
     };
+    let snap_mark = snap_mark(data_dir);
+    let snap_mark = snap_mark.strip_prefix(data_dir).unwrap_or(&snap_mark).display();
     let way_back = match superseded::find(data_dir, &earlier) {
-        Some(_) => format!("To bring that node back, copy {SNAP_MARK} to member/raft-server"),
-        None => format!("That node is not here. To go back to its snapshot, delete {SNAP_MARK}"),
+        Some(_) => format!("To bring that node back, copy {snap_mark} to member/raft-server"),
+        None => format!("That node is not here. To go back to its snapshot, delete {snap_mark}"),
     };
     let message = format!(
         "member/snap in {} belongs to an earlier node. {way_back}. To continue with the present data, move `snap` and \

@@ -4,8 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use raft_server_daemon::etcd_fence;
 use raft_server_daemon::member_directory::{
-    ETCD_DATABASE, ETCD_LOG, MemberDirectory, SNAP_MARK, read_snap_mark, remove_mark, write_mark,
+    ETCD_LOG, MemberDirectory, etcd_database, read_snap_mark, remove_mark, snap_mark, write_mark,
     write_snap_mark,
 };
 use raft_server_daemon::server::import_member;
@@ -20,7 +21,7 @@ use raft_server_program::recover::continue_alone;
 use super::etcd_data::{Beginning, EtcdData, Imported};
 use super::given::Given;
 use super::place::{Initial, Place, address_of, refusal};
-use super::{copies, election, joining, witness};
+use super::{copies, election, fence, joining, witness};
 
 /// The time limit for the stores to close, before the node opens them.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(60);
@@ -121,6 +122,7 @@ impl Directory<'_> {
         if record.is_ready() {
             election::record_node(self.path)?;
         }
+        self.notes.extend(fence::raise(self.path, &record)?);
         self.begin_run(&record)?;
         self.warn_of_overlooked_voters(&record);
         if self.flags.is_forced
@@ -142,7 +144,7 @@ impl Directory<'_> {
         let was_marked = record.run > 0 && record.member.is_some_and(|it| it.database.is_some());
         if was_marked
             && copies::own_mark(self.path, record).is_some()
-            && matches!(self.path.join(SNAP_MARK).try_exists(), Ok(false))
+            && matches!(snap_mark(self.path).try_exists(), Ok(false))
             && self.holds_restore()
         {
             let _stopped = StoppedNode::lock(self.path, record)?;
@@ -169,7 +171,7 @@ impl Directory<'_> {
     }
 
     fn warn_of_overlooked_voters(&mut self, record: &NodeRecord) {
-        if self.path.join(ETCD_DATABASE).is_file()
+        if etcd_database(self.path).is_file()
             && let Ok(data) = self.etcd_data()
         {
             self.notes.extend(data.overlooked_voters(record, self.initial));
@@ -184,7 +186,7 @@ impl Directory<'_> {
     }
 
     fn holds_restore(&self) -> bool {
-        self.path.join(ETCD_DATABASE).is_file() && self.etcd_data().is_ok_and(|it| it.is_restored())
+        etcd_database(self.path).is_file() && self.etcd_data().is_ok_and(|it| it.is_restored())
     }
 
     /// Whether the node goes on with its data. If so, its record states `member` afterwards.
@@ -303,6 +305,9 @@ impl Directory<'_> {
                  member/raft-server"
             )));
         }
+        if etcd_fence::kept_directory(self.path).is_some() && !data.is_restored() {
+            return Err(fence::without_node(self.path));
+        }
         let beginning = data.beginning(self.initial, self.flags.is_forced, &configure)?;
         let (place, winner) = match beginning {
             Beginning::Import(place, winner) => (place, winner),
@@ -310,7 +315,7 @@ impl Directory<'_> {
                 self.set_aside(record)?;
                 self.notes.push(format!(
                     "the cluster has begun with the data of another member of etcd, which this node receives. \
-                     `member` in {path} stays as it is"
+                     etcd's files in {path} are kept"
                 ));
                 return Ok(Some(place));
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_server_daemon::member_directory::{ETCD_DATABASE, ETCD_LOG};
+use raft_server_daemon::member_directory::{ETCD_DATABASE, ETCD_LOG, etcd_database};
 use raft_server_daemon::server::MemberData;
 use raft_server_operations::config::Config;
 use raft_server_operations::data::node_record::{NodeRecord, fingerprint_of};
@@ -66,7 +66,7 @@ pub(super) enum Imported {
 impl EtcdData {
     /// Reads the members and the log, which is in `wal_dir` if there is one.
     pub(super) fn read(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Self, String> {
-        let data = Self::read_with(data_dir, data_dir.join(ETCD_DATABASE), wal_dir)?;
+        let data = Self::read_with(data_dir, etcd_database(data_dir), wal_dir)?;
         // etcd may have stopped before a snapshot from its leader became its database.
         let incomplete = data.log.as_ref().ok().filter(|log| !log.is_complete());
         let received = incomplete
@@ -209,7 +209,7 @@ impl EtcdData {
     /// Releases up to 0.1.2 have not recorded `member`. Their identity file has a fingerprint of the imported file, and
     /// its cluster id shows whether the printed command has written it.
     pub(super) fn was_imported_by(&self, record: &NodeRecord, initial: &Initial) -> Imported {
-        let file = EtcdSnapshot::open(&self.data_dir.join(ETCD_DATABASE), drop);
+        let file = EtcdSnapshot::open(&etcd_database(&self.data_dir), drop);
         if file.is_ok_and(|file| record.is_import_of(&file.hash())) {
             return Imported::Yes;
         }
@@ -236,7 +236,7 @@ impl EtcdData {
     fn is_newer_than_node(&self) -> bool {
         let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
         let log = fs::read_dir(self.data_dir.join(ETCD_LOG)).into_iter().flatten().flatten();
-        let files = log.map(|file| file.path()).chain([self.data_dir.join(ETCD_DATABASE)]);
+        let files = log.map(|file| file.path()).chain([etcd_database(&self.data_dir)]);
         let written = files.filter_map(|file| modified(&file)).max();
         let created = modified(&self.data_dir.join(LOG_DIRECTORY).join("IDENTITY"));
         written.zip(created).is_some_and(|(written, created)| written > created)
@@ -261,7 +261,7 @@ impl EtcdData {
             Place::first(&self.listed_for_import(initial)?, TOKEN);
         let (steps, file) = if members.len() == 1 {
             let steps = "Start and stop etcd once more, and try again. To take the database as it is, run this";
-            (steps.to_owned(), quoted(&self.data_dir.join(ETCD_DATABASE)))
+            (steps.to_owned(), quoted(&etcd_database(&self.data_dir)))
         } else {
             let steps = format!(
                 "To move its {} members by hand, import the same file on all. Stop their clients, and then all of them. \

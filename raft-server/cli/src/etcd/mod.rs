@@ -6,6 +6,7 @@ mod copies;
 mod directory;
 mod election;
 mod etcd_data;
+mod fence;
 mod flag;
 mod given;
 mod joining;
@@ -22,3 +23,4 @@ mod witness;
 mod yaml;
 
 pub(crate) use command::{EtcdArgs, run};
+pub(crate) use fence::{UnfenceArgs, unfence, upgrade_warning};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_server_daemon::member_directory::{ETCD_DATABASE, ETCD_LOG};
+use raft_server_daemon::member_directory::{ETCD_LOG, etcd_database};
 use raft_server_operations::config::Settings;
 use raft_server_operations::data::node_record::NodeRecord;
 use raft_server_operations::process::exit::Failure;
@@ -55,7 +55,7 @@ pub(super) fn check(
     (initial, is_forced): (&Initial, bool),
     settings: &Settings,
 ) -> Result<bool, Failure> {
-    let has_etcd_data = [ETCD_DATABASE, ETCD_LOG].iter().any(|it| path.join(it).exists());
+    let has_etcd_data = etcd_database(path).exists() || path.join(ETCD_LOG).exists();
     if !record.map_or_else(|| initial.is_witness(), |it| it.is_witness) {
         if initial.is_witness() {
             let kind = format!(

@@ -14,7 +14,8 @@ use raft_server_operations::server::{STORE_DIRECTORY, Storage, names_missing_fil
 use raft_server_operations::terminal::progress::ShownSource;
 use raft_server_store::{CapturedSummary, KvOptions, KvStateMachine, OpenError as StoreOpenError};
 
-use crate::member_directory::{ETCD_DATABASE, MemberDirectory, read_member, write_mark, write_run};
+use crate::etcd_fence;
+use crate::member_directory::{MemberDirectory, etcd_database, read_member, write_mark, write_run};
 
 /// The block cache reserves address space for the index of its largest size.
 const CACHE_BYTES_MAX: u64 = 16 << 30;
@@ -63,8 +64,9 @@ impl Storage for KvStorage {
         if !config.creates_member {
             return Ok(None);
         }
+        etcd_fence::raise(&config.data_dir)?;
         // The node gets its state from another member of that etcd.
-        if config.data_dir.join(ETCD_DATABASE).exists() {
+        if etcd_database(&config.data_dir).exists() {
             return read_member(&config.data_dir).map(Some);
         }
         let mark = fastrand::u64(..);
