@@ -130,17 +130,17 @@ pub use raft_server_node::metrics;
 pub use raft_server_node::{
     Agreement, AppliedCommand, BackupError, BackupWriter, BoxError, CapturedState,
     ChangeMembershipError, CommandError, CommandStream, Conflict, Consistency, DURATION_BUCKETS,
-    Divergence, DurationHistogram, EntryTimes, EventStream, Exclusion, Freshness, Health,
-    HistoryId, HistoryStatus, HostFinding, HostInsight, InvalidPosition, LONG_DURATION_BUCKETS,
-    Leadership, Leading, LeftBehind, LongDurations, MembershipInForce, Moment, NewCluster, Node,
-    NodeBuilder, NodeCounters, NodeExplanation, NodeHandle, NodeStatus, Origin, Position, Problem,
-    ProblemKind, PromptApply, ProposeError, QueueDepths, QueueLimits, QuorumAtRisk, ReadError,
-    ReadOutput, RecordingError, RecordingOptions, RefusedBy, RefusedSnapshot, Removal,
-    RepairObstacle, RepairState, ReplacedState, RestoreError, Retirement, SavedRecording,
-    SnapshotOptions, SnapshotRequestError, SourceReader, StartError, StateDigests, StopAnswer,
-    StopReason, StopVerdict, StreamError, StreamedEvent, Survivor, TooLittleSpace,
-    TransferDirection, TransferError, TransferProgress, Volume, WaitError, Waiter, WrittenSource,
-    Yielded, allow_inline_polls, recovery, typed,
+    DirectoryChange, DirectoryChanged, Divergence, DurationHistogram, EntryTimes, EventStream,
+    Exclusion, Freshness, Health, HeldDirectory, HistoryId, HistoryStatus, HostFinding,
+    HostInsight, InvalidPosition, LONG_DURATION_BUCKETS, Leadership, Leading, LeftBehind, LongDurations,
+    MembershipInForce, Moment, NewCluster, Node, NodeBuilder, NodeCounters, NodeExplanation,
+    NodeHandle, NodeStatus, Origin, Position, Problem, ProblemKind, PromptApply, ProposeError,
+    QueueDepths, QueueLimits, QuorumAtRisk, ReadError, ReadOutput, RecordingError,
+    RecordingOptions, RefusedBy, RefusedSnapshot, Removal, RepairObstacle, RepairState,
+    ReplacedState, RestoreError, Retirement, SavedRecording, SnapshotOptions, SnapshotRequestError,
+    SourceReader, StartError, StateDigests, StopAnswer, StopReason, StopVerdict, StreamError,
+    StreamedEvent, Survivor, TooLittleSpace, TransferDirection, TransferError, TransferProgress,
+    Volume, WaitError, Waiter, WrittenSource, Yielded, allow_inline_polls, recovery, typed,
 };
 #[cfg(feature = "quic")]
 pub use raft_server_node::{CertificateLoader, QuicOptions, renew_certificates};

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "server")]
 mod bad_input;
+#[cfg(all(feature = "quic", feature = "server", target_os = "linux"))]
+mod changed_directory;
 mod copied_example;
 #[cfg(feature = "server")]
 mod etcd;

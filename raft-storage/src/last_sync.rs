@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::StoreError;
 
-use crate::data_directory::DirectoryError;
+use crate::data_directory::{DirectoryError, shown};
 
 const FILE: &str = "SYNCED";
 /// The number and its CRC-32C, both little-endian. One sector, so that a crash leaves one of the numbers.
@@ -43,18 +43,18 @@ impl LastSync {
             Ok((file, bytes)) => {
                 let recorded = decode(&bytes);
                 if recorded.is_none() && !bytes.is_empty() {
-                    tracing::warn!(path = %path.display(), "ignoring a damaged number");
+                    tracing::warn!(path = %shown(&path).display(), "ignoring a damaged number");
                 }
                 Ok(Self { file, path, recorded })
             }
-            Err(source) => Err(DirectoryError::Io { action: "open", path, source }),
+            Err(source) => Err(DirectoryError::Io { action: "open", path: shown(&path), source }),
         }
     }
 
     /// Records that the write with this number is synced, and all before it.
     pub(crate) fn record(&self, number: u64) -> Result<(), StoreError> {
         write_at_beginning(&self.file, &encode(number)).map_err(|source| StoreError::Io {
-            operation: format!("writing {}", self.path.display()),
+            operation: format!("writing {}", shown(&self.path).display()),
             source: Box::new(source),
         })
     }
@@ -67,7 +67,7 @@ impl LastSync {
         match self.recorded {
             Some(recorded) if recorded > found => Err(format!(
                 "it ends with write {found}, but {} states that write {recorded} was synced",
-                self.path.display()
+                shown(&self.path).display()
             )),
             Some(_) | None => Ok(()),
         }

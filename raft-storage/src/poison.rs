@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use raft_core::ports::StoreError;
 
+use crate::data_directory::shown;
 use crate::error::space_advice;
 
 /// The error after which a store refuses all calls: it is unknown what is on disk then.
@@ -27,7 +28,7 @@ impl Poison {
         outcome: Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         if let Err(error) = &outcome {
-            let reason = format!("{}: {}", directory.display(), describe(error));
+            let reason = format!("{}: {}", shown(directory).display(), describe(error));
             tracing::error!(%reason, "the log store stops{}", space_advice(&reason));
             self.0.get_or_init(|| reason);
         }

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::data_directory::{HeldDirectory, shown};
 use crate::readers::Readers;
 
 /// What is not larger is removed at once.
@@ -50,6 +51,8 @@ pub struct Removals(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     directory: PathBuf,
+    /// Keeps that path valid, also for the thread, which may outlive the store.
+    held: Option<HeldDirectory>,
     step_bytes: u64,
     /// The number of the next name.
     next: AtomicU64,
@@ -113,6 +116,7 @@ impl Removals {
         let next = left.iter().map(|(number, _)| number.saturating_add(1)).max();
         let shared = Arc::new(Shared {
             directory: directory.to_owned(),
+            held: HeldDirectory::containing(directory),
             step_bytes,
             next: AtomicU64::new(next.unwrap_or(0)),
             thread: Mutex::new(None),
@@ -225,13 +229,15 @@ impl Shared {
         if thread.is_none() {
             let (sender, paths) = mpsc::channel();
             let (directory, part_bytes) = (self.directory.clone(), self.step_bytes / PARTS);
+            let held = self.held.clone();
             let work = move || {
+                let _held = held;
                 Thread { paths, queue: VecDeque::new(), directory, part_bytes, freed: 0 }.run();
             };
             match thread::Builder::new().name("remove-files".to_owned()).spawn(work) {
                 Ok(_) => *thread = Some(sender),
                 Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "it remains until the next start");
+                    tracing::warn!(path = %shown(&path).display(), %error, "it remains until the next start");
                     return;
                 }
             }
@@ -280,7 +286,7 @@ impl Thread {
                 Ok(()) => {}
                 Err(Interruption::Failed(error)) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(Interruption::Failed(error)) => {
-                    tracing::warn!(path = %path.display(), %error, "it remains until the next start");
+                    tracing::warn!(path = %shown(&path).display(), %error, "it remains until the next start");
                 }
                 Err(Interruption::Stopped) => return,
             }
@@ -384,8 +390,9 @@ fn is_only_name(metadata: &Metadata) -> bool {
     names == 1
 }
 
-#[cfg(all(test, unix))]
+#[cfg(unix)]
 #[allow(clippy::unwrap_used, reason = "tests")]
+#[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt;
 

@@ -6,10 +6,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::ports::{Inbox, LogStore, PeerAddress, StorageFailure, Transport};
+use raft_core::ports::{Inbox, LogStore, PeerAddress, StorageFailure, StoreError, Transport};
 use raft_core::{Config, GroupId, Identity, Incarnation, Prng, Settings};
-use raft_server_node::hosted::SnapshotPermits;
-use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
+use raft_server_node::hosted::{Directories, DirectoryWatch, Guarded, SnapshotPermits};
+use raft_server_node::{BoxError, HeldDirectory, NodeThread, SimulatedHost, SnapshotOptions};
 use raft_storage::SnapshotStores;
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 
@@ -42,6 +42,7 @@ pub struct GroupHostBuilder {
     recording_bytes_max: Option<usize>,
     store: Option<Box<dyn LogStore>>,
     snapshots: Option<Arc<dyn SnapshotStores>>,
+    directories: Directories,
     pub(crate) disk: DiskOptions,
     /// Applied before those of the embedder.
     pub(crate) disk_options: AdjustSnapshots,
@@ -74,6 +75,7 @@ impl GroupHost {
             recording_bytes_max: None,
             store: None,
             snapshots: None,
+            directories: Directories::default(),
             disk: DiskOptions::default(),
             disk_options: Box::new(|options| options),
             snapshot_options: Box::new(|options| options),
@@ -98,6 +100,14 @@ impl GroupHostBuilder {
     #[must_use]
     pub fn snapshots(mut self, stores: impl SnapshotStores) -> Self {
         self.snapshots = Some(Arc::new(stores));
+        self
+    }
+
+    /// As [`NodeBuilder::watch_directory`](raft_server_node::NodeBuilder::watch_directory), for the host and all its groups: for
+    /// an engine whose files are outside of the host's directory.
+    #[must_use]
+    pub fn watch_directory(mut self, directory: HeldDirectory) -> Self {
+        self.directories.add(directory);
         self
     }
 
@@ -233,9 +243,19 @@ impl GroupHostBuilder {
         let config = self.check()?;
         // A simulation numbers the disks of its machines.
         let incarnation = self.simulation.is_none().then_some(self.identity.incarnation);
+        if self.simulation.is_some() {
+            // It decides by itself what happens to its disks.
+            self.directories = Directories::default();
+        } else {
+            self.directories.add_log(&*store);
+        }
         let machine =
             Arc::new(Machine::new(self.identity.node, &self.limits, self.simulation.take()));
-        self.shared_flush.take().into_iter().for_each(|flush| machine.share_flush(flush));
+        if let Some(flush) = self.shared_flush.take() {
+            // It may be the last owner of the engine.
+            let mut flush = Guarded::new(flush, self.directories.clone());
+            machine.share_flush(Box::new(move || (*flush)()));
+        }
         let (options, disk) = (self.limits.log, std::mem::take(&mut self.disk));
         let open = move || open(store, incarnation, &*snapshots, options, disk);
         let opened = machine.call(NodeThread::Log, None, open);
@@ -243,6 +263,7 @@ impl GroupHostBuilder {
         let spreads_leaders = self.spreads_leaders;
         let parts = Arc::new(self.into_parts(machine, &log, &disk));
 
+        let watch = watch_directories(&parts)?;
         let (identity, unknown) = (parts.identity, Arc::clone(&parts.unknown));
         let inbox = HostInbox { identity, watcher: Arc::downgrade(&parts.watcher), unknown };
         let transport = connect(Arc::new(inbox)).map_err(HostStartError::Transport)?;
@@ -254,7 +275,7 @@ impl GroupHostBuilder {
         parts.machine.start_workers(move |tasks| queue.submit(tasks));
         let writer = write_log(log, disk, Arc::clone(&parts.log), Arc::clone(&parts.machine));
         parts.machine.spawn_work(NodeThread::Log, None, Box::pin(writer));
-        parts.machine.spawn(Supervisor::new(Arc::clone(&parts), spreads_leaders).run());
+        parts.machine.spawn(Supervisor::new(Arc::clone(&parts), spreads_leaders, watch).run());
         Ok(GroupHost::new(parts))
     }
 
@@ -304,6 +325,7 @@ impl GroupHostBuilder {
             log: Arc::new(LogQueue::new(Arc::clone(&disk.space))),
             snapshots: Mutex::new(self.snapshots),
             unknown: Arc::new(UnknownGroups::new(Arc::clone(&registry))),
+            directories: Mutex::new(self.directories),
             registry,
             watcher,
             scheduler: Arc::new(scheduler),
@@ -315,6 +337,20 @@ impl GroupHostBuilder {
             stopped: tokio::sync::watch::Sender::new(None),
         }
     }
+}
+
+/// A change counts as a failure of the log, which stops all groups.
+fn watch_directories(parts: &Parts) -> Result<DirectoryWatch, HostStartError> {
+    let log = Arc::downgrade(&parts.log);
+    let on_change = move |changed| {
+        let operation = "checking the directories".to_owned();
+        let error = StoreError::Io { operation, source: Box::new(changed) };
+        if let Some(log) = log.upgrade() {
+            log.failure.send_replace(Some(Arc::new(error)));
+        }
+    };
+    let watch = parts.directories().watch(format!("raft-{}-check", parts.identity.node), on_change);
+    watch.map_err(|error| HostStartError::Interrupted(error.to_string()))
 }
 
 /// Recovers the log, and removes the snapshots that an interrupted creation or destruction has left. `incarnation` is

@@ -81,8 +81,10 @@ pub(crate) async fn recover(
         let node = if is_witness(&*snapshots, &recovered, identity) {
             Node::builder().witness()
         } else {
-            let opened =
-                parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
+            let directories = parts.directories();
+            let open =
+                move || directories.check().map_err(BoxError::from).and_then(|()| open(identity));
+            let opened = parts.machine.call(NodeThread::Apply, Some(group), open).await;
             opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?.into_node()
         };
         start_node(&parts, identity, Some(recovered), snapshots, node).await
@@ -151,6 +153,7 @@ async fn start_node(
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
     let listening_time = parts.listening_time(group, transport.redial_time());
     let node = parts.history_options.iter().fold(node, |node, adjust| adjust(node));
+    let node = parts.directories().iter().cloned().fold(node, NodeBuilder::watch_directory);
     let gate = parts.unknown.shard_port().filter(|it| it.has(group)).map(|it| it.gate(group));
     let mut node = node
         .config(config)

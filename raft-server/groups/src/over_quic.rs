@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use raft_server_node::hosted::QuicParts;
 use raft_server_node::{BoxError, QuicOptions, Volume};
-use raft_storage::{FileLogStore, FileSnapshotStores};
+use raft_storage::{FileLogStore, FileSnapshotStores, data_directory};
 use raft_transport_quic::tls::{SharedLists, TlsFiles};
 
 use crate::builder::GroupHostBuilder;
@@ -51,11 +51,13 @@ impl GroupHost {
         let mut quic = QuicParts::load(directory, tls, listen, options)?;
         quic.config.queue_messages_max = QUEUE_MESSAGES_MAX;
         let (cluster, node) = (quic.config.cluster, quic.config.node);
+        let directory = data_directory::hold(directory)?;
         let (store, identity) =
             FileLogStore::open_host(directory.join("log"), cluster, node, quic.log)?;
         let path = directory.join("snapshots");
         let snapshots = FileSnapshotStores::open(&path, identity)?;
-        let mut builder = Self::builder(identity).store(store).snapshots(snapshots);
+        let builder = Self::builder(identity).store(store).snapshots(snapshots);
+        let mut builder = builder.watch_directory(directory);
         builder.operating.shared_lists = quic.shared_lists.clone();
 
         let sample = Arc::new(AtomicU64::new(free_bytes(&path)));

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Membership, NodeId, Prng, Settings};
-use raft_server_node::hosted::{SnapshotPermits, Vitals};
+use raft_server_node::hosted::{Directories, SnapshotPermits, Vitals};
 use raft_server_node::{
     CounterSums, HistoryId, NodeBuilder, NodeHandle, NodeThread, Problem, ProblemKind,
     SnapshotOptions, StopReason,
@@ -47,6 +47,8 @@ pub(crate) struct Parts {
     pub(crate) log: Arc<LogQueue>,
     /// Taken when the host stops: a handle must not keep their lock from the next start.
     pub(crate) snapshots: Mutex<Option<Arc<dyn SnapshotStores>>>,
+    /// Emptied when the host stops: a handle must not keep a volume in use.
+    pub(crate) directories: Mutex<Directories>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) unknown: Arc<UnknownGroups>,
     pub(crate) watcher: Arc<Watcher>,
@@ -80,6 +82,10 @@ pub(crate) struct Operating {
 }
 
 impl Parts {
+    pub(crate) fn directories(&self) -> Directories {
+        lock(&self.directories).clone()
+    }
+
     pub(crate) fn is_draining(&self) -> bool {
         self.scheduler.is_draining.load(Ordering::Relaxed)
     }

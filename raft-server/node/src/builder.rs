@@ -14,17 +14,18 @@ use raft_core::{
     Config, ConfigError, FollowerProposals, FollowerReads, Identity, LogIndex, Membership,
     Retention, Settings,
 };
+use raft_storage::data_directory::HeldDirectory;
 use tracing::Span;
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
+use crate::directories::{Directories, guard};
 use crate::driver::HostedDriver;
 use crate::driver::ages::Ages;
 use crate::driver::pending_requests::PendingRequests;
 use crate::driver::{Connections, Driver};
 use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
-use crate::history::Retirement;
 use crate::host::{Host, SimulatedHost};
 use crate::hosted::{Hosting, StartSchedule};
 use crate::life::{LifeOptions, Surroundings};
@@ -94,7 +95,8 @@ impl Node {
     /// threads, named `raft-<node>-log`, `raft-<node>-read` and `raft-<node>-apply`. The first one
     /// calls the [`LogStore`], the second one its [`LogReader`](raft_core::ports::LogReader), and
     /// the third one the [`StateMachine`]. With a snapshot store there is a fourth one,
-    /// `raft-<node>-snapshot`, which writes snapshots. These ports may block; a slow one delays neither the
+    /// `raft-<node>-snapshot`, which writes snapshots. With a log on disk, `raft-<node>-check`
+    /// [watches its directory](NodeBuilder::watch_directory). The ports may block; a slow one delays neither the
     /// others nor the runtime, and one that never returns keeps neither the runtime nor the process from
     /// ending. [`Transport::send`] must not block.
     ///
@@ -153,6 +155,8 @@ pub struct NodeBuilder {
     queues: QueueLimits,
     recording: Option<RecordingOptions>,
     state_machine: Option<Box<dyn StateMachine>>,
+    is_machine_held: bool,
+    directories: Directories,
     is_witness: bool,
     log: Option<LogSource>,
     schedule: Option<StartSchedule>,
@@ -271,7 +275,7 @@ impl NodeBuilder {
     /// `.recording(RecordingOptions::in_directory("data/recordings"))`. By default it does not.
     #[must_use]
     pub fn recording(mut self, options: RecordingOptions) -> Self {
-        self.recording = Some(options);
+        self.recording = Some(options.held());
         self
     }
 
@@ -280,6 +284,34 @@ impl NodeBuilder {
     #[must_use]
     pub fn state_machine(mut self, state_machine: impl StateMachine) -> Self {
         self.state_machine = Some(Box::new(state_machine));
+        self
+    }
+
+    /// For a host whose state machine keeps the [record](crate::hosted::ManagedRecord) itself, as a shard does.
+    #[must_use]
+    pub fn managed_through(mut self, view: Arc<ManagedView>) -> Self {
+        self.managed = Some(view);
+        self
+    }
+
+    /// Stops the node with [`StopReason::DirectoryChanged`](crate::StopReason::DirectoryChanged) if this directory is covered by
+    /// a mount, replaced or deleted. The node also checks it before it opens, captures or restores the state machine, and does not
+    /// drop the state machine after a change.
+    ///
+    /// The [directory of the log](LogStore::directory), that of `Node::over_quic_with` and that of a
+    /// [managed machine](crate::typed::Managed::directory) are watched without this call. Use it for an engine whose files are
+    /// elsewhere, and open that engine at [`HeldDirectory::path`].
+    #[must_use]
+    pub fn watch_directory(mut self, directory: HeldDirectory) -> Self {
+        self.directories.add(directory);
+        self
+    }
+
+    /// Declares that the state machine reaches its files only through a [`HeldDirectory`], and never resolves that path. It is
+    /// then dropped also after a directory has changed.
+    #[must_use]
+    pub const fn state_machine_is_held(mut self) -> Self {
+        self.is_machine_held = true;
         self
     }
 
@@ -400,6 +432,17 @@ impl NodeBuilder {
     /// # Panics
     /// Outside of a Tokio runtime, and on one without timers.
     pub async fn start(mut self) -> Result<NodeHandle, StartError> {
+        // Its parent may have been created after the options were set.
+        self.recording = self.recording.map(RecordingOptions::held);
+        let directories = self.take_directories();
+        let started = self.start_in(&directories).await;
+        // A store that has failed meanwhile has failed because of the change.
+        started.map_err(|error| {
+            directories.last_check().err().map_or(error, StartError::DirectoryChanged)
+        })
+    }
+
+    async fn start_in(mut self, directories: &Directories) -> Result<NodeHandle, StartError> {
         let config = self.take_config()?;
         let log = self.log.ok_or(StartError::Missing("a log store"))?;
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
@@ -413,16 +456,14 @@ impl NodeBuilder {
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         self.managed.iter().for_each(|view| view.set_host(&self.host));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
+        let machine = guard(state_machine, directories, self.is_machine_held, node, &starter)?;
         let digests = DigestSchedule::new(self.digest_interval, is_simulated);
-        let (mut threads, mut opened) =
-            starter.start_threads(log, bootstrap, state_machine, digests).await?;
+        let (mut threads, opened) = starter.start_threads(log, bootstrap, machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
-            let retirement = Retirement::take_from(&mut opened.recovered);
-            let mut core = starter.create_core(config.clone(), opened, &clock)?;
-            let life = starter.create_life(self.life, &core);
-            life.check_start(retirement)?;
+            let (mut core, retirement) = starter.create_core(config.clone(), opened, &clock)?;
+            let life = starter.create_life(self.life, &core, retirement)?;
             let transport =
                 starter.start_transport(transport, &config, fingerprint, life.porter())?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {
@@ -471,6 +512,17 @@ impl NodeBuilder {
         handle.follow_agreement();
         handle.tick_as_leader();
         Ok(handle)
+    }
+
+    /// All directories that the node watches. A simulation decides by itself what happens to its disks.
+    fn take_directories(&mut self) -> Directories {
+        if self.host.is_simulated() {
+            return Directories::default();
+        }
+        if let Some(LogSource::Store(store)) = &self.log {
+            self.directories.add_log(&**store);
+        }
+        std::mem::take(&mut self.directories)
     }
 
     /// The configuration with the kind of the node. A witness gets what stands in for its state machine.

@@ -7,6 +7,7 @@ use raft_core::{
     ConfigError, Contradiction, HaltReason, Incarnation, LogId, LogIndex, MembershipRefusal,
     NodeId, RecoveryError, Refusal, Term, TransferFailure,
 };
+use raft_storage::data_directory::DirectoryChanged;
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::EncodingError;
@@ -293,6 +294,9 @@ pub enum StartError {
     /// The log store could not be read.
     #[error("the log store could not be recovered")]
     Store(#[from] StoreError),
+    /// A directory of the node has been covered, replaced or deleted since it was opened. The state machine is not dropped.
+    #[error(transparent)]
+    DirectoryChanged(DirectoryChanged),
     /// The state machine could not read its applied index.
     #[error("the state machine could not read its applied index: {0}")]
     StateMachine(#[from] StorageFailure),
@@ -410,6 +414,10 @@ pub enum StopReason {
     /// The Tokio runtime was dropped while the node ran.
     #[error("its runtime was dropped")]
     RuntimeEnded,
+    /// A directory of the node was covered by a mount, replaced, moved or deleted. The state machine is not dropped, because an
+    /// engine may delete files at its path when it is closed. End the process without closing your engine.
+    #[error(transparent)]
+    DirectoryChanged(DirectoryChanged),
     /// The log store failed. What the disk holds is unknown until a restart reads it.
     #[error("the log store failed")]
     Storage(#[source] Arc<StoreError>),

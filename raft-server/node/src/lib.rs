@@ -80,6 +80,7 @@ mod clock;
 mod consistency;
 mod diagnosis;
 mod digest;
+mod directories;
 mod disk_budget;
 mod driver;
 mod encoding;
@@ -170,6 +171,7 @@ pub use position::{InvalidPosition, Position};
 #[cfg(feature = "quic")]
 pub use quic_options::QuicOptions;
 pub use raft_inline_tasks::allow_inline_polls;
+pub use raft_storage::data_directory::{DirectoryChange, DirectoryChanged, HeldDirectory};
 pub use recordings::{Moment, RecordingOptions, SavedRecording};
 #[cfg(feature = "quic")]
 pub use renewal::{CertificateLoader, renew_certificates};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use raft_core::Settings;
-use raft_storage::{FileLogStore, FileSnapshotStore};
+use raft_storage::{FileLogStore, FileSnapshotStore, data_directory};
 use raft_transport_quic::tls::TlsFiles;
 
 use crate::builder::{Node, NodeBuilder};
@@ -36,6 +36,7 @@ impl Node {
     ) -> Result<NodeBuilder, BoxError> {
         let mut quic = QuicParts::load(directory, tls, listen, options)?;
         let (cluster, node) = (quic.config.cluster, quic.config.node);
+        let directory = data_directory::hold(directory)?;
         let (store, identity) =
             FileLogStore::open_node(directory.join("log"), cluster, node, quic.log)?;
         quic.config.incarnation = Some(identity.incarnation);
@@ -44,6 +45,7 @@ impl Node {
             .bytes_per_second_max(quic.snapshot_bytes_per_second_max)
             .disk(quic.reserve_bytes, move || Ok(Volume::of(&path)?.free_bytes));
         let builder = Self::builder().identity(identity, settings).store(store);
+        let builder = builder.watch_directory(directory);
         Ok(builder.snapshots(snapshots).connect(|inbox| quic.start(inbox)))
     }
 }

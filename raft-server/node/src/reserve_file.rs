@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use raft_storage::data_directory::shown;
+
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::reserve_file";
 
@@ -46,8 +48,8 @@ impl ReserveFile {
         let Err(error) = allocate(&self.path, self.bytes) else { return };
         self.remove();
         if error.kind() != io::ErrorKind::StorageFull {
-            let path = self.path.display();
-            tracing::warn!(target: TARGET, %path, %error, "the log runs without a reserve file");
+            let path = shown(&self.path);
+            tracing::warn!(target: TARGET, path = %path.display(), %error, "the log runs without a reserve file");
             self.bytes = 0;
         }
     }

@@ -13,6 +13,7 @@ use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
 use crate::clock::Clock;
 use crate::disk_budget::DiskBudget;
 use crate::error::{BoxError, StartError, StopReason};
+use crate::history::Retirement;
 use crate::host::{Host, NodeThread};
 use crate::hosted::{LogOpening, LogReports, Pending};
 use crate::inbox::NodeInbox;
@@ -178,14 +179,15 @@ impl Starter {
     }
 
     /// Creates the core. Its first inputs report the applied index of the state machine, and what is
-    /// durable outside of the log.
+    /// durable outside of the log. Also returns the retirement that the log has recorded.
     pub(crate) fn create_core(
         &self,
         config: Config,
         opened: Opened,
         clock: &Clock,
-    ) -> Result<raft_core::Node, StartError> {
+    ) -> Result<(raft_core::Node, Option<Retirement>), StartError> {
         let Opened { mut recovered, position, is_new_group } = opened;
+        let retirement = Retirement::take_from(&mut recovered);
         let committed = self.snapshots.as_ref().and_then(|it| it.gate()?.committed());
         let committed = committed.filter(|&it| recovered.terms.contains(it));
         // Until it has replayed, a machine cannot be captured, and a leader may need a snapshot to commit anything.
@@ -195,20 +197,23 @@ impl Starter {
         let start = if is_new_group { raft_core::Node::first_start } else { raft_core::Node::new };
         let core = start(config, recovered, clock.now())?;
         self.report(&position);
-        Ok(core)
+        Ok((core, retirement))
     }
 
     pub(crate) fn create_life(
         &self,
         mut options: LifeOptions,
         core: &raft_core::Node,
-    ) -> Box<Life> {
+        retirement: Option<Retirement>,
+    ) -> Result<Box<Life>, StartError> {
         // Every release that knows witnesses reads a record, so the option protects nothing.
         options.allows_rollback &=
             !core.config().is_witness() && !core.membership().has_witnesses();
         let snapshots = self.snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
         let begins_history = self.host.simulation().is_none_or(|host| host.has_history());
-        Box::new(Life::new(options, core, &snapshots, begins_history))
+        let life = Box::new(Life::new(options, core, &snapshots, begins_history));
+        life.check_start(retirement)?;
+        Ok(life)
     }
 
     fn report(&self, position: &Position) {

@@ -80,7 +80,7 @@ pub fn run_node<End: Future<Output = ()>>(
     }
     let (grace, data_dir) = (config.shutdown_grace, config.data_dir.clone());
     // Dropped after the stores are closed.
-    let kept = KeptOwner::of(&data_dir);
+    let mut kept = KeptOwner::of(&data_dir);
     let runtime = allow_inline_polls(&mut tokio::runtime::Builder::new_multi_thread())
         .worker_threads(config.runtime_threads)
         .enable_all()
@@ -104,6 +104,9 @@ pub fn run_node<End: Future<Output = ()>>(
     // Tasks and blocking reads keep the stores open, here and on the threads of the handshakes.
     runtime.shutdown_timeout(grace);
     server::wait_until_closed(&data_dir, grace);
+    if outcome.as_ref().is_err_and(Failure::is_directory_change) {
+        kept.abandon();
+    }
     if let (Err(failure), false) = (&outcome, logs_to_stderr) {
         tracing::error!(target: TARGET, "{failure}");
     }

@@ -8,7 +8,7 @@ use raft_core::ports::PeerAddress;
 use raft_core::{ClusterId, MemberInfo, Membership, MembershipChange, NodeId};
 use raft_server::certificates::{node_files, write_cluster};
 use raft_server::typed::TypedHandle;
-use raft_server::{BoxError, CapturedState, NewCluster, Node, Survivor};
+use raft_server::{BoxError, CapturedState, NewCluster, Node, StopReason, Survivor};
 use sqlite_example::{Database, Value};
 
 use crate::kit::statement;
@@ -64,6 +64,29 @@ async fn new_member_gets_the_database_as_a_file() -> Result<(), BoxError> {
     assert!(member.node().status().await.counters.snapshots_restored > 0);
     member.node().shutdown().await;
     founder.node().shutdown().await;
+    Ok(())
+}
+
+/// A close would move the write-ahead log into the database, and delete the files that have those names now.
+#[tokio::test]
+async fn shutdown_leaves_the_database_open_if_its_directory_was_exchanged() -> Result<(), BoxError>
+{
+    let (root, [address]) = (tempfile::tempdir()?, free_addresses());
+    write_cluster(&root, ClusterId(1), [NodeId(1)])?;
+    let cluster = Some(NewCluster::empty(founders()));
+    let database = start(root.path(), 1, address, address, cluster).await?;
+    database.propose(&vec![statement("CREATE TABLE t (a)")]).await??;
+    let (data, names) = (root.path().join("1"), ["data.sqlite-wal", "data.sqlite-shm"]);
+    std::fs::rename(&data, root.path().join("hidden"))?;
+    std::fs::create_dir(&data)?;
+    // SQLite notices another database file, but not another directory with the same one.
+    std::fs::hard_link(root.path().join("hidden/data.sqlite"), data.join("data.sqlite"))?;
+    names.iter().try_for_each(|name| std::fs::write(data.join(name), "of the volume"))?;
+    database.node().shutdown().await;
+    for name in names {
+        assert_eq!(std::fs::read_to_string(data.join(name))?, "of the volume");
+    }
+    assert!(matches!(database.node().stopped().await, StopReason::DirectoryChanged(_)));
     Ok(())
 }
 

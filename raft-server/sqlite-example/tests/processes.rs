@@ -26,7 +26,7 @@ struct Site {
 
 /// A node, which is killed when this is dropped.
 struct Process {
-    _child: bench_kit::Process,
+    child: bench_kit::Process,
     changes: Receiver<String>,
 }
 
@@ -70,7 +70,7 @@ impl Site {
         let lines = BufReader::new(child.stdout.take().ok_or("no output")?).lines();
         let (change, changes) = channel();
         std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|it| change.send(it)));
-        Ok(Process { _child: child, changes })
+        Ok(Process { child, changes })
     }
 
     fn run<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Result<String, BoxError> {
@@ -152,6 +152,34 @@ fn member_sets_its_damaged_database_aside_and_repairs_itself() -> Result<(), Box
     let aside = std::fs::read_dir(entries.find(|it| it.is_dir()).ok_or("nothing is set aside")?)?;
     assert!(aside.count() > 3, "it has only the library's files");
     Ok(())
+}
+
+/// SQLite resolves the path that it gets, so only the node's checks keep it from the volume.
+#[cfg(target_os = "linux")]
+#[test]
+fn member_exits_without_closing_its_database_when_a_volume_takes_its_place() -> Result<(), BoxError>
+{
+    let site = Site::new()?;
+    let mut nodes = site.found()?;
+    nodes[2].wait_for_change("VALUES (1)")?;
+    // After a crash the rows are in the write-ahead log of SQLite, which a close would delete.
+    nodes.pop();
+    let [data_dir, volume, hidden] = ["3", "volume", "hidden"].map(|it| site.root.path().join(it));
+    assert!(Command::new("cp").arg("-a").args([&data_dir, &volume]).status()?.success());
+    let mut node = site.start(3, &[])?;
+    site.sql("INSERT INTO t VALUES (2)")?;
+    node.wait_for_change("VALUES (2)")?;
+    let files = ["data.sqlite", "data.sqlite-wal", "data.sqlite-shm", "store/sessions"];
+    let before = files.map(|name| std::fs::read(volume.join(name)).ok());
+    std::fs::rename(&data_dir, &hidden)?;
+    std::fs::rename(&volume, &data_dir)?;
+
+    assert_eq!(node.child.wait(WAIT_MAX).and_then(|it| it.code()), Some(74));
+    assert!(files.map(|name| std::fs::read(data_dir.join(name)).ok()) == before);
+    assert!(before[1].as_ref().is_some_and(|log| !log.is_empty()));
+    let node = site.start(3, &[])?;
+    site.sql("INSERT INTO t VALUES (3)")?;
+    node.wait_for_change("VALUES (3)")
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use raft_core::Identity;
 use raft_server_protocol::commands::StoreRefusal;
+use raft_storage::data_directory::shown_in;
 
 use crate::etcd_types::{Code, Error};
 use crate::format::layout::DamagedRecord;
@@ -13,7 +14,7 @@ use crate::format::layout::DamagedRecord;
 #[non_exhaustive]
 pub enum ReadError {
     /// The disk or the database failed.
-    #[error("{operation} failed in the key-value store: {source}")]
+    #[error("{operation} failed in the key-value store: {}", shown_in(source.as_ref()))]
     Io {
         /// The operation that failed.
         operation: &'static str,
@@ -34,7 +35,8 @@ pub enum ReadError {
 impl ReadError {
     pub(crate) fn io(operation: &'static str, source: rocksdb::Error) -> Self {
         if source.kind() == rocksdb::ErrorKind::Corruption {
-            return Self::Corrupt { detail: format!("{operation} failed: {source}") };
+            let detail = format!("{operation} failed: {}", shown_in(source.as_ref()));
+            return Self::Corrupt { detail };
         }
         Self::Io { operation, source }
     }
@@ -198,7 +200,7 @@ pub enum OpenError {
     #[error(transparent)]
     Files(#[from] raft_storage::OpenError),
     /// The database could not be opened.
-    #[error("opening the database {path} failed: {source}")]
+    #[error("opening the database {path} failed: {}", shown_in(source.as_ref()))]
     Database {
         /// Its directory.
         path: PathBuf,

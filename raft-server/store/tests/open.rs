@@ -202,6 +202,30 @@ fn failed_flush_in_the_background_is_reported() {
     assert!(store.machine().flush(LogId::new(Term(1), LogIndex(65))).is_err());
 }
 
+/// RocksDB deletes the table files that it does not know when it is closed.
+#[cfg(target_os = "linux")]
+#[test]
+fn database_that_takes_the_place_of_the_open_one_is_not_touched() {
+    let (mut store, mut other) = (Store::new(), Store::new());
+    for (store, count) in [(&mut other, 2), (&mut store, 6)] {
+        for number in 0..count {
+            store.run(put(&format!("key {number}"), "value"));
+            store.flush();
+            store.machine().capture().unwrap();
+        }
+    }
+    other.close();
+    let (database, volume) = (store.dir.path().join("db"), other.dir.path().join("db"));
+    fs::rename(&database, other.dir.path().join("hidden")).unwrap();
+    fs::rename(volume, &database).unwrap();
+    let before = snapshot_of(store.dir.path());
+    store.run(put("later", "value"));
+    store.flush();
+    store.machine().capture().unwrap();
+    store.close();
+    assert!(snapshot_of(store.dir.path()) == before);
+}
+
 /// Changes one byte of a value in each table file of a closed database that contains it.
 fn damage(database: &Path, value: &[u8]) {
     let mut files = 0;

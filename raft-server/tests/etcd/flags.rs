@@ -81,13 +81,13 @@ impl Members {
     }
 
     /// The command of a member with its flags.
-    fn command(&self, member: usize) -> Command {
+    pub(super) fn command(&self, member: usize) -> Command {
         let mut command = self.etcd();
         command.args(self.flags(member).map(|(flag, value)| format!("--{flag}={value}")));
         command
     }
 
-    fn spawn(&mut self, member: usize, command: &mut Command) {
+    pub(super) fn spawn(&mut self, member: usize, command: &mut Command) {
         self.kill(member);
         let process =
             Process::start(command.stderr(capture(&self.path(&format!("m{member}.log")))));
@@ -130,9 +130,14 @@ impl Members {
         ended(process);
     }
 
+    /// The exit code of a member that ends by itself.
+    pub(super) fn ended(&mut self, member: usize) -> Option<i32> {
+        ended(self.running.get_mut(&member).unwrap()).code()
+    }
+
     /// The log of a member that refuses to start.
     pub(super) fn refusal(&mut self, member: usize) -> String {
-        let code = ended(self.running.get_mut(&member).unwrap()).code();
+        let code = self.ended(member);
         assert_eq!(code, Some(78), "{}", self.log(member));
         self.log(member)
     }

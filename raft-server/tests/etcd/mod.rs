@@ -5,6 +5,8 @@ mod admin;
 mod auth;
 mod bursts;
 mod certificates;
+#[cfg(target_os = "linux")]
+mod changed_directory;
 mod connection;
 mod corruption;
 mod directories;

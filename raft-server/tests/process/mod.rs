@@ -6,6 +6,8 @@ mod addresses;
 mod bench;
 mod browser;
 mod certificates;
+#[cfg(target_os = "linux")]
+pub(crate) mod changed_directory;
 pub(crate) mod cluster;
 mod command_ends;
 mod commands;

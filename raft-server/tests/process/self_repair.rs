@@ -165,6 +165,27 @@ fn damaged_data_stays_in_place_without_a_quorum_or_without_room() {
     cluster.expect_written(0..200);
 }
 
+/// The cluster has been asked about the damaged data, and not about that of the volume.
+#[cfg(target_os = "linux")]
+#[test]
+fn volume_that_arrives_during_a_repair_is_not_set_aside() {
+    use super::changed_directory::{content, exchange, expect_exit};
+
+    let mut cluster = created("");
+    cluster.kill_all();
+    let (data_dir, volume) = (cluster.data_dir(3), cluster.path("volume"));
+    copy_directory(&data_dir, &volume);
+    let files = |root: &Path| Vec::from_iter(content(root).into_values());
+    let before = files(&volume);
+    fs::remove_dir_all(data_dir.join("log")).unwrap();
+    cluster.start(3);
+    cluster.until_logged(3, "self_repair asks the cluster");
+    exchange(&data_dir, &volume);
+    [1, 2].into_iter().for_each(|node| cluster.start(node));
+    expect_exit(&mut cluster, 3, &data_dir, "replaced by another one");
+    assert!(files(&data_dir) == before, "the volume is changed");
+}
+
 /// As when their disks are mounted late.
 #[test]
 fn majority_returns_when_its_fault_has_passed() {

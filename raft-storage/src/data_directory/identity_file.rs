@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use raft_core::{GroupId, Identity, Incarnation, NodeId};
 
-use super::{DirectoryError, io_error, sync_directory};
+use super::{DirectoryError, io_error, shown, sync_directory};
 
 const IDENTITY_FILE: &str = "IDENTITY";
 /// The name of the line before the checksum.
@@ -153,11 +153,12 @@ impl IdentityFile {
     }
 
     pub(super) fn parse(&self, text: &str) -> Result<IdentityRecord, DirectoryError> {
-        let damaged = |detail: String| DirectoryError::Damaged { path: self.path(), detail };
+        let damaged =
+            |detail: String| DirectoryError::Damaged { path: shown(&self.path()), detail };
         let mut lines = text.lines();
         // All formats have the same first line.
         let found: u32 = field(&mut lines, self.kind).map_err(damaged)?;
-        let (path, supported) = (self.path(), self.format);
+        let (path, supported) = (shown(&self.path()), self.format);
         match found.cmp(&supported) {
             Ordering::Greater => {
                 return Err(DirectoryError::NewerFormat { path, found, supported });

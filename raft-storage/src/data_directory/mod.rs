@@ -1,85 +1,43 @@
-//! The files of a data directory beside its database: the lock and the identity file.
+//! A data directory beside its database: the handle through which it is used, the lock and the identity file.
 //!
 //! The log store and other stores of a node use the same two files, each in its own directory. The
 //! identity file is text, so that an operator can read to which node a directory belongs. It is
 //! read before anything is written: a release that does not support the format changes nothing.
 
+mod change;
+mod error;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
+mod held;
 mod identity_file;
+mod names;
+mod open_stores;
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+pub use change::{DirectoryChange, DirectoryChanged};
+pub use error::DirectoryError;
+pub(crate) use error::io_error;
+pub use held::HeldDirectory;
 pub use identity_file::{IdentityFile, IdentityRecord, Stage};
+pub use names::{shown, shown_escaped_in, shown_in};
+use open_stores::OpenStore;
+pub use open_stores::wait_until_closed;
 
 /// The file that a [`DirectoryLock`] creates. It stays after the lock is released.
 pub const LOCK_FILE: &str = "LOCK";
-
-/// Why the files of a data directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum DirectoryError {
-    /// An operation on a file failed.
-    #[error("cannot {action} {}: {source}", path.display())]
-    Io {
-        /// The operation.
-        action: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// Another process, or another store of this process, holds the lock.
-    #[error("{} is locked by another process or store", path.display())]
-    Locked {
-        /// The lock file.
-        path: PathBuf,
-        /// The process that holds the lock, if its id could be read.
-        pid: Option<u32>,
-    },
-    /// A later release wrote the directory.
-    #[error("{} has format {found}, but this release supports formats up to {supported}", path.display())]
-    NewerFormat {
-        /// The identity file.
-        path: PathBuf,
-        /// The format of the directory.
-        found: u32,
-        /// The newest supported format.
-        supported: u32,
-    },
-    /// An earlier release wrote the directory, in a format that this one does not read.
-    #[error(
-        "{} has format {found} of an earlier release, and this release reads formats from {supported} \
-         only",
-        path.display()
-    )]
-    OlderFormat {
-        /// The identity file.
-        path: PathBuf,
-        /// The format of the directory.
-        found: u32,
-        /// The oldest supported format.
-        supported: u32,
-    },
-    /// The identity file is not what was written.
-    #[error("{} is damaged: {detail}", path.display())]
-    Damaged {
-        /// The identity file.
-        path: PathBuf,
-        /// What is inconsistent.
-        detail: String,
-    },
-}
 
 /// An exclusive lock on a data directory. Released when dropped or when the process exits.
 #[derive(Debug)]
 pub struct DirectoryLock {
     file: File,
+    /// Dropped after the lock is released.
+    store: Option<OpenStore>,
 }
 
 impl Drop for DirectoryLock {
@@ -110,6 +68,17 @@ impl DirectoryLock {
         Ok(lock)
     }
 
+    /// As [`acquire`](Self::acquire), for a store. The directory stays open with the lock, and [`wait_until_closed`] waits
+    /// for it.
+    ///
+    /// # Errors
+    /// Those of `acquire`.
+    pub fn acquire_for_store(directory: &HeldDirectory) -> Result<Self, DirectoryError> {
+        let mut lock = Self::acquire(directory)?;
+        lock.store = Some(OpenStore::new(directory.clone()));
+        Ok(lock)
+    }
+
     /// Acquires the lock of a directory that anybody may have made. It creates and writes nothing: the directory or its
     /// lock file may be a link.
     pub(crate) fn acquire_without_writing(directory: &Path) -> Result<Self, DirectoryError> {
@@ -119,13 +88,13 @@ impl DirectoryLock {
     fn of_file(path: &Path, options: &mut OpenOptions) -> Result<Self, DirectoryError> {
         let file = options.read(true).write(true).open(path).map_err(io_error("open", path))?;
         match file.try_lock() {
-            Ok(()) => Ok(Self { file }),
+            Ok(()) => Ok(Self { file, store: None }),
             Err(TryLockError::WouldBlock) => {
                 let mut holder = String::new();
                 // Best effort: the holder may not have written its id yet.
                 let _ = Read::take(&file, 20).read_to_string(&mut holder);
                 let pid = holder.trim().parse().ok();
-                Err(DirectoryError::Locked { path: path.to_owned(), pid })
+                Err(DirectoryError::Locked { path: shown(path), pid })
             }
             Err(TryLockError::Error(source)) => Err(io_error("lock", path)(source)),
         }
@@ -135,8 +104,7 @@ impl DirectoryLock {
 /// Waits until no store holds the lock of a directory, at most for `timeout`. Returns whether that
 /// is so; also true for a directory without a lock file. Blocks.
 ///
-/// A process that exits while a database is open may abort. Call this before the exit if other
-/// threads may still be closing the stores.
+/// For the stores of this process, prefer [`wait_until_closed`].
 #[must_use]
 pub fn wait_until_unlocked(directory: &Path, timeout: Duration) -> bool {
     let Ok(file) = File::open(directory.join(LOCK_FILE)) else { return true };
@@ -145,7 +113,7 @@ pub fn wait_until_unlocked(directory: &Path, timeout: Duration) -> bool {
     let waiting = thread::Builder::new().name("wait-for-lock".to_owned()).spawn(move || {
         let is_unlocked = file.lock().is_ok();
         // The caller may open the store next.
-        drop(DirectoryLock { file });
+        drop(DirectoryLock { file, store: None });
         // The receiver does not wait any more after the time limit.
         let _ = sender.send(is_unlocked);
     });
@@ -173,13 +141,21 @@ pub fn create(directory: &Path) -> Result<(), DirectoryError> {
     Ok(())
 }
 
-/// Adds the operation and the file to an error of the operating system.
-pub(crate) fn io_error(
-    action: &'static str,
-    path: &Path,
-) -> impl FnOnce(io::Error) -> DirectoryError {
-    let path = path.to_owned();
-    move |source| DirectoryError::Io { action, path, source }
+/// Opens a directory, which is [created](create) if it is missing.
+///
+/// # Errors
+/// When it cannot be created or opened.
+pub fn hold(directory: &Path) -> Result<HeldDirectory, DirectoryError> {
+    create(directory)?;
+    HeldDirectory::open(directory)
+}
+
+/// [Checks](HeldDirectory::check) the held directory through which a path leads. Any other path passes.
+///
+/// # Errors
+/// When that directory has changed.
+pub fn check(path: &Path) -> Result<(), DirectoryChanged> {
+    HeldDirectory::containing(path).map_or(Ok(()), |directory| directory.check())
 }
 
 fn sync_directory(directory: &Path) -> Result<(), DirectoryError> {

@@ -8,6 +8,7 @@ use raft_core::ports::{SnapshotSource, StorageFailure};
 
 use super::listing::{FILES_MAX, Listing, in_file};
 use super::packer::Packer;
+use crate::data_directory::shown;
 
 /// A captured state that is the files in a directory. The directory is removed when this is dropped.
 ///
@@ -83,7 +84,7 @@ struct RemovedWhenDropped(PathBuf);
 impl Drop for RemovedWhenDropped {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "captured files cannot be removed");
+            tracing::warn!(path = %shown(&self.0).display(), %error, "captured files cannot be removed");
         }
     }
 }

@@ -14,6 +14,8 @@ use std::path::Path;
 use bytes::{Buf, Bytes};
 use raft_core::ports::{STATE_CHECK_BYTES, StorageFailure};
 
+use crate::data_directory::shown;
+
 /// The most bytes in the label of a file set. A [`StateCheck`](raft_core::ports::StateCheck) receives all of them.
 pub const LABEL_BYTES_MAX: usize = 2 << 10;
 /// The most files in a set. Their names may have 20 bytes on average, or more if they are fewer.
@@ -204,7 +206,7 @@ impl ListedFile {
 
 /// Adds the file to an error of the operating system.
 pub(crate) fn in_file(path: &Path) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+    move |error| io::Error::new(error.kind(), format!("{}: {error}", shown(path).display()))
 }
 
 /// The lengths of the listing and of the label in it.

@@ -7,6 +7,7 @@ use raft_core::ports::{SnapshotSource, StorageFailure};
 
 use super::listing::{Listing, ListingError};
 use super::unpacker::Unpacker;
+use crate::data_directory::shown;
 
 /// Bytes that are read from the source at a time.
 const READ_BYTES: usize = 256 << 10;
@@ -50,7 +51,7 @@ pub fn restore(
     };
     unpack().map(|()| label).inspect_err(|_| {
         if let Err(error) = fs::remove_dir_all(directory) {
-            tracing::warn!(path = %directory.display(), %error, "restored files cannot be removed");
+            tracing::warn!(path = %shown(directory).display(), %error, "restored files cannot be removed");
         }
     })
 }

@@ -5,6 +5,7 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::listing::{ListedFile, Listing, Part, in_file};
+use crate::data_directory::shown;
 
 /// Data that may wait for a sync. A single sync of everything would delay those of the log.
 pub(crate) const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
@@ -75,7 +76,7 @@ impl Unpacker {
             match fs::hard_link(&original, self.directory.join(&file.name)) {
                 Ok(()) => *state = FileState::Linked,
                 Err(error) => {
-                    tracing::debug!(path = %original.display(), %error, "a file is copied, not linked");
+                    tracing::debug!(path = %shown(&original).display(), %error, "a file is copied, not linked");
                 }
             }
         }

@@ -197,7 +197,7 @@ impl Log {
             Some(segment) => segment,
             None => {
                 self.next_number += 1;
-                match Segment::create(&shared.segments(), self.next_number - 1) {
+                match Segment::create(&shared.segments, self.next_number - 1) {
                     Err(error) if lacks_space(&error) => return Ok(()),
                     created => created?,
                 }

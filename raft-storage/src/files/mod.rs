@@ -58,6 +58,7 @@ use raft_core::ports::{LogReader, LogStore, StoreError};
 use raft_core::{LogId, Persist, Recovered};
 
 use crate::recovery::not_recovered;
+use crate::store_directory::check_before_write;
 use log::Log;
 pub use options::FileLogOptions;
 use shared::Shared;
@@ -85,7 +86,8 @@ impl LogStore for FileLogStore {
     fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
         self.shared.poison.check()?;
         let log = self.log.as_mut().ok_or_else(not_recovered)?;
-        let outcome = log.persist(&self.shared, changes);
+        let outcome = check_before_write(&self.shared.directory)
+            .and_then(|()| log.persist(&self.shared, changes));
         self.shared.poison.on_error(&self.shared.directory, outcome)
     }
 

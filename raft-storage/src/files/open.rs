@@ -3,7 +3,7 @@
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::iter;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use raft_core::ports::{LogStore, StoreError};
@@ -15,7 +15,7 @@ use super::index::Index;
 use super::options::FileLogOptions;
 use super::segment::Segment;
 use super::shared::Shared;
-use crate::data_directory::{IdentityFile, IdentityRecord, Stage};
+use crate::data_directory::{HeldDirectory, IdentityFile, IdentityRecord, Stage, shown};
 use crate::error::OpenError;
 use crate::host_group::HOST_GROUP;
 use crate::last_sync::LastSync;
@@ -46,15 +46,13 @@ impl FileLogStore {
         identity: Identity,
         options: FileLogOptions,
     ) -> Result<Self, OpenError> {
-        let directory = directory.as_ref();
-        let (lock, stage) = store_directory(directory).lock(&identity)?;
+        let (held, lock, stage) = store_directory(directory.as_ref()).lock(&identity)?;
+        let directory = held.path();
         let removals = store_directory(directory).removals()?;
         let file = store_directory(directory).identity_file;
         let segments = directory.join(SEGMENTS_DIRECTORY);
-        let damaged = |detail: &str| OpenError::Damaged {
-            path: directory.to_owned(),
-            detail: detail.to_owned(),
-        };
+        let damaged =
+            |detail: &str| OpenError::Damaged { path: shown(directory), detail: detail.to_owned() };
         let mark = match stage {
             Some(Stage::Ready) if segments.exists() => {
                 let record = file.read_record()?;
@@ -70,8 +68,9 @@ impl FileLogStore {
         let shared = Shared {
             index: Mutex::new(Index::default()),
             poison: Poison::default(),
-            directory: directory.to_owned(),
             last_sync: LastSync::open(directory, stage != Some(Stage::Ready))?,
+            segments: HeldDirectory::open(&segments)?,
+            directory: held,
             mark,
             is_of_host: identity.group == HOST_GROUP,
             removals,
@@ -105,13 +104,6 @@ impl FileLogStore {
     }
 }
 
-impl Shared {
-    /// The directory of the segments.
-    pub(super) fn segments(&self) -> PathBuf {
-        self.directory.join(SEGMENTS_DIRECTORY)
-    }
-}
-
 fn store_directory(directory: &Path) -> StoreDirectory<'_> {
     StoreDirectory::new(directory, FileLogStore::KIND, FORMAT)
 }
@@ -123,7 +115,7 @@ fn create(file: &IdentityFile, identity: Identity, segments: &Path) -> Result<Ma
     let mut record = IdentityRecord { identity, stage: Stage::Creating, facts };
     file.write_record(&record)?;
     create_first_segment(mark, segments)
-        .map_err(|source| OpenError::Store { path: segments.to_owned(), source })?;
+        .map_err(|source| OpenError::Store { path: shown(segments), source })?;
     record.stage = Stage::Ready;
     file.write_record(&record)?;
     Ok(mark)
@@ -137,7 +129,7 @@ fn create_first_segment(mark: Mark, directory: &Path) -> Result<(), StoreError> 
         fs::create_dir(directory)
     };
     make_directory().map_err(|source| StoreError::Io {
-        operation: format!("creating {}", directory.display()),
+        operation: format!("creating {}", shown(directory).display()),
         source: Box::new(source),
     })?;
     let head = Head::Beginning {

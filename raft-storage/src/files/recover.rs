@@ -13,6 +13,7 @@ use super::segment::Segment;
 use super::shared::Shared;
 use super::window::{WINDOW_BYTES, Window};
 use crate::change::{BaseRecord, update_memberships};
+use crate::data_directory::shown;
 use crate::outline::LogOutline;
 use crate::recovery::{self, contradiction, gap};
 use crate::shared_log::TERM;
@@ -25,7 +26,7 @@ pub(super) fn recover(
     let mut log = Log { options, ..Log::default() };
     log.writer.writes_substitutes = shared.is_of_host;
     let mut started = Vec::new();
-    for segment in Segment::open_all(&shared.segments())? {
+    for segment in Segment::open_all(&shared.segments)? {
         log.next_number = log.next_number.max(segment.number() + 1);
         match Batch::read(shared.mark, &mut Window::new(&segment)?, 0, 0)? {
             Some(batch) => started.push((batch.sequence, segment)),
@@ -80,7 +81,7 @@ pub(super) fn recover(
     (log.sequence, log.offset) = (sequence, offset);
     *shared.index() = index;
     let (directory, base, last) =
-        (shared.directory.display(), recovered.base, recovered.terms.last());
+        (shared.directory.name().display(), recovered.base, recovered.terms.last());
     tracing::info!(%directory, %base, %last, "log recovered");
     Ok((log, recovered))
 }
@@ -164,7 +165,7 @@ impl Replay {
             let detail = format!(
                 "batch {} in {} does not verify, and later ones follow it",
                 self.sequence,
-                segment.path().display()
+                shown(segment.path()).display()
             );
             return Err(contradiction(detail));
         }
@@ -196,7 +197,8 @@ impl Replay {
         segment: &Arc<Segment>,
         frames: Vec<SalvagedFrame>,
     ) -> Result<(), StoreError> {
-        let (path, batch) = (segment.path().display(), self.sequence);
+        let shown = shown(segment.path());
+        let (path, batch) = (shown.display(), self.sequence);
         tracing::warn!(%path, batch, "records of the shared log are damaged: check the disk");
         for (run, substitute) in frames {
             let id = LogId::new(TERM, run.first);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::StoreError;
 
+use crate::data_directory::shown;
 use crate::zeros;
 
 /// A file that holds a part of the log, or a part of an earlier one.
@@ -108,7 +109,7 @@ impl Segment {
     /// Removes the file. If that fails, it is used again after the next start.
     pub(super) fn remove(self) {
         if let Err(error) = fs::remove_file(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "cannot remove an unused segment");
+            tracing::warn!(path = %shown(&self.path).display(), %error, "cannot remove an unused segment");
         }
     }
 
@@ -124,5 +125,8 @@ pub(super) fn lacks_space(error: &StoreError) -> bool {
 }
 
 fn failed(action: &str, path: &Path, error: io::Error) -> StoreError {
-    StoreError::Io { operation: format!("{action} {}", path.display()), source: Box::new(error) }
+    StoreError::Io {
+        operation: format!("{action} {}", shown(path).display()),
+        source: Box::new(error),
+    }
 }

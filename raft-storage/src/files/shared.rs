@@ -1,11 +1,10 @@
 //! What the store and its readers share.
 
-use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::batch::Mark;
 use super::index::Index;
-use crate::data_directory::DirectoryLock;
+use crate::data_directory::{DirectoryLock, HeldDirectory};
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
 use crate::removals::Removals;
@@ -17,7 +16,9 @@ pub(super) struct Shared {
     pub(super) index: Mutex<Index>,
     /// The error after which the store refuses all calls.
     pub(super) poison: Poison,
-    pub(super) directory: PathBuf,
+    pub(super) directory: HeldDirectory,
+    /// The directory of the segments.
+    pub(super) segments: HeldDirectory,
     /// Contains the sequence number of the last synced batch.
     pub(super) last_sync: LastSync,
     /// What each batch begins with.

@@ -23,6 +23,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use crate::data_directory::shown;
 use crate::error::OpenError;
 
 const BLOCK_BYTES: usize = 32 << 10;
@@ -51,7 +52,7 @@ pub fn remove_incomplete_writes(database: &Path) -> Result<(), OpenError> {
         && let Some(at) = remove_last(&path, RecordsPerSync::One)?
     {
         let detail = format!("the record at byte {at} does not verify, and later ones follow it");
-        return Err(OpenError::Damaged { path, detail });
+        return Err(OpenError::Damaged { path: shown(&path), detail });
     }
     // Its name is in this file. Without it the opening fails.
     let Ok(name) = fs::read_to_string(database.join("CURRENT")) else { return Ok(()) };
@@ -74,7 +75,7 @@ fn remove_last(path: &Path, records: RecordsPerSync) -> Result<Option<u64>, Open
         End::Complete | End::Unknown => Ok(None),
         End::Damaged(at) => Ok(Some(at)),
         End::Incomplete(at) => {
-            tracing::info!(path = %path.display(), at, "removing an incomplete write");
+            tracing::info!(path = %shown(path).display(), at, "removing an incomplete write");
             let removed = file.set_len(at).and_then(|()| file.sync_all());
             removed.map(|()| None).map_err(failed("shorten", path))
         }
@@ -200,7 +201,7 @@ impl Part {
 
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError + use<> {
     let path = path.to_owned();
-    move |source| OpenError::Io { action, path, source }
+    move |source| OpenError::Io { action, path: shown(&path), source }
 }
 
 #[cfg(test)]

@@ -84,7 +84,6 @@ mod sync_speed;
 mod write;
 mod write_buffer;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -97,12 +96,13 @@ pub use deleted_files::DeletedFiles;
 pub use incomplete_writes::remove_incomplete_writes;
 pub use open::FORMAT;
 
-use crate::data_directory::DirectoryLock;
+use crate::data_directory::{DirectoryLock, HeldDirectory, shown_in};
 use crate::last_sync::LastSync;
 use crate::outline::LogOutline;
 use crate::poison::Poison;
 use crate::recovery::{contradiction, not_recovered};
 use crate::removals::Removals;
+use crate::store_directory::check_before_write;
 
 /// Memory and disk usage of a [`RocksLogStore`]. No value weakens durability.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -162,7 +162,9 @@ struct Shared {
     /// Increased before records are removed or files are dropped.
     base: AtomicU64,
     poison: Poison,
-    directory: PathBuf,
+    directory: HeldDirectory,
+    /// RocksDB has the path through this handle.
+    _database: HeldDirectory,
     /// Contains the sequence number of the last synced write.
     last_sync: LastSync,
     removals: Removals,
@@ -206,8 +208,9 @@ impl LogStore for RocksLogStore {
     fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
         self.shared.poison.check()?;
         let log = self.log.as_mut().ok_or_else(not_recovered)?;
-        let outcome =
-            persist::persist(&self.shared, log, changes, &self.options, self.buffer_bytes);
+        let outcome = check_before_write(&self.shared.directory).and_then(|()| {
+            persist::persist(&self.shared, log, changes, &self.options, self.buffer_bytes)
+        });
         self.shared.poison.on_error(&self.shared.directory, outcome)
     }
 
@@ -253,18 +256,19 @@ impl Shared {
 
     /// An error of the database, with the operation.
     fn failed(&self, operation: &str, source: rocksdb::Error) -> StoreError {
+        let detail = shown_in(source.as_ref()).into_owned();
         if source.kind() == ErrorKind::Corruption {
-            return contradiction(source.into_string());
+            return contradiction(detail);
         }
-        let operation = format!("{operation} in {}", self.directory.display());
-        StoreError::Io { operation, source: Box::new(source) }
+        let operation = format!("{operation} in {}", self.directory.name().display());
+        StoreError::Io { operation, source: detail.into() }
     }
 }
 
 impl std::fmt::Debug for Shared {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shared")
-            .field("directory", &self.directory)
+            .field("directory", &self.directory.name())
             .field("base", &self.base)
             .finish()
     }

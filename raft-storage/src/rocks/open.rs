@@ -12,7 +12,7 @@ use rocksdb::{
 
 use super::incomplete_writes::remove_incomplete_writes;
 use super::{RocksLogStore, RocksOptions, Shared, keys, write, write_buffer};
-use crate::data_directory::Stage;
+use crate::data_directory::{self, HeldDirectory, Stage, shown, shown_in};
 use crate::error::{OpenError, space_advice};
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
@@ -47,49 +47,29 @@ impl RocksLogStore {
         identity: Identity,
         options: RocksOptions,
     ) -> Result<Self, OpenError> {
-        let directory = directory.as_ref();
-        let (lock, stage) = store_directory(directory).lock(&identity)?;
-        let removals = store_directory(directory).removals()?;
-        let database = directory.join(DATABASE_DIRECTORY);
-        let buffer_bytes = write_buffer::fitting_bytes(directory, &options);
-        let db = match stage {
-            Some(Stage::Ready) => {
-                // Every database has the file `CURRENT`, which names the newest manifest. Without
-                // it, `create_if_missing` would create an empty database.
-                if !database.join("CURRENT").exists() {
-                    return Err(OpenError::Damaged {
-                        path: directory.to_owned(),
-                        detail: "the database is missing".to_owned(),
-                    });
-                }
-                let open = || open_database(&database, &options, buffer_bytes, false);
-                open().or_else(|error| {
-                    if frees_reserve(directory, &error) { open() } else { Err(error) }
-                })?
-            }
-            Some(Stage::Creating) => create_database(directory, &identity, &options, buffer_bytes)?,
-            None if database.exists() => {
-                return Err(OpenError::Damaged {
-                    path: directory.to_owned(),
-                    detail: "there is a database, but no identity file".to_owned(),
-                });
-            }
-            None => {
-                store_directory(directory).identity_file.write(&identity, Stage::Creating)?;
-                create_database(directory, &identity, &options, buffer_bytes)?
-            }
-        };
-        check_database_owner(directory, &db, &identity)?;
-        let last_sync = LastSync::open(directory, stage != Some(Stage::Ready))?;
+        let (directory, lock, stage) = store_directory(directory.as_ref()).lock(&identity)?;
+        let removals = store_directory(&directory).removals()?;
+        let database = hold_database(&directory, &identity, stage)?;
+        let buffer_bytes = write_buffer::fitting_bytes(&directory, &options);
+        let is_new = stage != Some(Stage::Ready);
+        let open = || open_database(&database, &options, buffer_bytes, is_new);
+        let db = open()
+            .or_else(|error| if frees_reserve(&directory, &error) { open() } else { Err(error) })?;
+        if is_new {
+            complete_creation(&directory, &db, &identity)?;
+        }
+        check_database_owner(&db, &identity)?;
+        let last_sync = LastSync::open(&directory, is_new)?;
         let lost = last_sync.check(db.latest_sequence_number());
-        lost.map_err(|detail| OpenError::Damaged { path: database, detail })?;
+        lost.map_err(|detail| OpenError::Damaged { path: shown(&database), detail })?;
         let shared = Shared {
             #[cfg(unix)]
             _deleted_files: super::DeletedFiles::watch(db.path()),
             db,
             base: AtomicU64::new(0),
             poison: Poison::default(),
-            directory: directory.to_owned(),
+            directory,
+            _database: database,
             last_sync,
             removals,
             _lock: lock,
@@ -133,25 +113,41 @@ fn frees_reserve(directory: &Path, error: &OpenError) -> bool {
     !space_advice(error).is_empty() && std::fs::remove_file(directory.join(RESERVE_FILE)).is_ok()
 }
 
-/// Creates the database, or completes an interrupted creation.
-fn create_database(
+/// Opens the directory of the database, and creates it for a new log.
+fn hold_database(
     directory: &Path,
     identity: &Identity,
-    options: &RocksOptions,
-    buffer_bytes: usize,
-) -> Result<DB, OpenError> {
+    stage: Option<Stage>,
+) -> Result<HeldDirectory, OpenError> {
     let database = directory.join(DATABASE_DIRECTORY);
-    let db = open_database(&database, options, buffer_bytes, true)?;
+    let damaged =
+        |detail: &str| OpenError::Damaged { path: shown(directory), detail: detail.to_owned() };
+    match stage {
+        // Every database has the file `CURRENT`, which names the newest manifest. Without
+        // it, `create_if_missing` would create an empty database.
+        Some(Stage::Ready) if !database.join("CURRENT").exists() => {
+            return Err(damaged("the database is missing"));
+        }
+        Some(Stage::Ready | Stage::Creating) => {}
+        None if database.exists() => {
+            return Err(damaged("there is a database, but no identity file"));
+        }
+        None => store_directory(directory).identity_file.write(identity, Stage::Creating)?,
+    }
+    Ok(data_directory::hold(&database)?)
+}
+
+/// Makes a new database that of this node. An earlier attempt may have been interrupted.
+fn complete_creation(directory: &Path, db: &DB, identity: &Identity) -> Result<(), OpenError> {
     let record = keys::encode(keys::IDENTITY, &(FORMAT, identity));
     db.put_opt(keys::IDENTITY, record, &write::synced())
-        .map_err(|error| failed(&database, error))?;
-    store_directory(directory).identity_file.write(identity, Stage::Ready)?;
-    Ok(db)
+        .map_err(|error| failed(db.path(), error))?;
+    Ok(store_directory(directory).identity_file.write(identity, Stage::Ready)?)
 }
 
 /// The database contains the identity too, so that a directory assembled from two is detected.
-fn check_database_owner(directory: &Path, db: &DB, identity: &Identity) -> Result<(), OpenError> {
-    let path = directory.join(DATABASE_DIRECTORY);
+fn check_database_owner(db: &DB, identity: &Identity) -> Result<(), OpenError> {
+    let path = shown(db.path());
     let bytes = db.get(keys::IDENTITY).map_err(|error| failed(&path, error))?;
     let Some(bytes) = bytes else {
         let detail = "it contains no identity".to_owned();
@@ -196,9 +192,7 @@ fn open_database(
     create: bool,
 ) -> Result<DB, OpenError> {
     warn_of_slow_checksums();
-    if path.exists() {
-        remove_incomplete_writes(path)?;
-    }
+    remove_incomplete_writes(path)?;
     let mut database = database_options();
     database.create_if_missing(create);
     database.create_missing_column_families(create);
@@ -219,8 +213,8 @@ fn open_database(
 
 /// An error of the database in this directory.
 fn failed(path: &Path, error: rocksdb::Error) -> OpenError {
-    let (path, is_damaged) = (path.to_owned(), error.kind() == ErrorKind::Corruption);
-    let detail = error.into_string();
+    let (path, is_damaged) = (shown(path), error.kind() == ErrorKind::Corruption);
+    let detail = shown_in(error.as_ref()).into_owned();
     if is_damaged {
         OpenError::Damaged { path, detail }
     } else {

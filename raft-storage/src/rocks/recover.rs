@@ -31,7 +31,7 @@ impl Shared {
         let read_bytes = self.recover_entries(&mut recovered)?;
         recovery::check(&recovered)?;
         let last = recovered.terms.last();
-        let directory = self.directory.display();
+        let directory = self.directory.name().display();
         tracing::info!(%directory, %base, %summarized, %last, "log recovered");
         Ok((recovered, read_bytes))
     }

@@ -15,7 +15,8 @@ use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, Memb
 use super::open::store_directory;
 use super::reader::FileSnapshotReader;
 use super::{FileKind, FileSnapshotStore, Pin, failed, file_name};
-use crate::data_directory::{self, DirectoryError, DirectoryLock};
+use crate::data_directory::{self, DirectoryError, DirectoryLock, HeldDirectory, shown};
+use crate::error::OpenError;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
@@ -78,7 +79,7 @@ impl SnapshotFileWriter {
         partial.push(PARTIAL);
         let partial = PathBuf::from(partial);
         let failure = |error| SnapshotError::Io {
-            operation: format!("creating {}", partial.display()),
+            operation: format!("creating {}", shown(&partial).display()),
             source: error,
         };
         remove_abandoned(directory_of(&target));
@@ -87,8 +88,7 @@ impl SnapshotFileWriter {
         let own = partial.join(format!("writer-{:016x}", RandomState::new().hash_one(())));
         let mut file =
             Self { writer: None, store: None, last, partial: partial.clone(), own, target };
-        let open =
-            |path: &Path| FileSnapshotStore::open(path, OWNER).map_err(|e| failure(e.into()));
+        let open = |path: &Path| open_draft_store(path).map_err(|e| failure(e.into()));
         file.store = Some(open(&partial)?);
         file.writer = Some(open(&file.own)?.create(last, membership)?);
         file.check_directory("creating")?;
@@ -127,7 +127,7 @@ impl SnapshotFileWriter {
         let has_no_owner = matches!(store_directory(&self.partial).owner(), Ok(None));
         if has_no_owner || matches!(self.own.try_exists(), Ok(false)) {
             return Err(SnapshotError::Io {
-                operation: format!("{action} {}", self.partial.display()),
+                operation: format!("{action} {}", shown(&self.partial).display()),
                 source: "another backup has removed it; repeat this one under another name".into(),
             });
         }
@@ -140,7 +140,7 @@ impl Drop for SnapshotFileWriter {
         (self.writer, self.store) = (None, None);
         // If this fails, the next writer removes it.
         if let Err(error) = remove_unless_locked(&self.partial) {
-            tracing::debug!(path = %self.partial.display(), %error, "cannot remove a directory");
+            tracing::debug!(path = %shown(&self.partial).display(), %error, "cannot remove a directory");
         }
     }
 }
@@ -149,6 +149,12 @@ impl std::fmt::Debug for SnapshotFileWriter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SnapshotFileWriter").field("target", &self.target).finish_non_exhaustive()
     }
+}
+
+/// Its directory is removed while it is locked. That is no change of a node's directory around it.
+fn open_draft_store(path: &Path) -> Result<FileSnapshotStore, OpenError> {
+    data_directory::create(path)?;
+    FileSnapshotStore::open(HeldDirectory::open_apart(path)?, OWNER)
 }
 
 fn directory_of(file: &Path) -> &Path {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::format::Header;
-use crate::data_directory::DirectoryLock;
+use crate::data_directory::{DirectoryLock, shown};
 use crate::removals::Removals;
 
 const PREFIX: &str = "files-";
@@ -51,7 +51,7 @@ pub(super) struct RemovedFiles {
 impl Drop for RemovedFiles {
     fn drop(&mut self) {
         if let Err(error) = self.removals.remove_directory(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "it remains until the next start");
+            tracing::warn!(path = %shown(&self.path).display(), %error, "it remains until the next start");
         }
     }
 }

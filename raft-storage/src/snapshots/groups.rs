@@ -12,7 +12,7 @@ use raft_core::{GroupId, Identity, Incarnation};
 use super::{
     FileKind, FileSnapshotStore, Presence, Shared, failed, files_in, lock, sync_directory,
 };
-use crate::data_directory::{DirectoryLock, Stage, io_error};
+use crate::data_directory::{DirectoryLock, IdentityFile, Stage, io_error};
 use crate::error::OpenError;
 use crate::removals::Removals;
 use crate::snapshot_stores::SnapshotStores;
@@ -48,11 +48,11 @@ impl FileSnapshotStores {
     /// When the directory has another kind, format or identity (nothing is written then), is in use, or cannot
     /// be read or written.
     pub fn open(directory: impl AsRef<Path>, identity: Identity) -> Result<Self, OpenError> {
-        let directory = directory.as_ref();
-        let store_directory = StoreDirectory::new(directory, KIND, FORMAT);
-        let (lock, stage) = store_directory.lock(&identity)?;
+        let (held, lock, stage) =
+            StoreDirectory::new(directory.as_ref(), KIND, FORMAT).lock(&identity)?;
+        let directory = held.path();
         if stage.is_none() {
-            store_directory.identity_file.write(&identity, Stage::Ready)?;
+            IdentityFile::new(directory, KIND, FORMAT).write(&identity, Stage::Ready)?;
         }
         // An earlier process may have stopped between the creation of a subdirectory and its sync.
         let synced = File::open(directory).and_then(|directory| directory.sync_all());

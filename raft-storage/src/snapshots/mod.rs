@@ -66,7 +66,7 @@ pub use groups::FileSnapshotStores;
 pub use open::DamagedSnapshot;
 
 use self::file_sets::RemovedFiles;
-use crate::data_directory::DirectoryLock;
+use crate::data_directory::{self, DirectoryLock, shown};
 use crate::removals::{Removals, Removed};
 
 /// A snapshot store in a directory. The format is documented in `docs/internals/disk-format.md`.
@@ -242,7 +242,7 @@ impl SnapshotStore for FileSnapshotStore {
             copy.write(&buffer[..length])?;
         }
         copy.finish()?;
-        Ok(Some(path.display().to_string()))
+        Ok(Some(shown(&path).display().to_string()))
     }
 
     fn remove_before(&self, index: LogIndex) -> Result<(), SnapshotError> {
@@ -263,7 +263,7 @@ impl Shared {
         match *presence {
             Presence::Present => return Ok(()),
             Presence::Removed => {
-                let reason = format!("the snapshots in {} are removed", path.display());
+                let reason = format!("the snapshots in {} are removed", shown(path).display());
                 return Err(SnapshotError::Invalid(reason));
             }
             Presence::Missing => {}
@@ -285,6 +285,9 @@ impl Shared {
 
     /// Makes a complete, synced file visible as a snapshot.
     fn publish(&self, path: &Path, metadata: &SnapshotMetadata) -> Result<(), SnapshotError> {
+        // The log is compacted on the strength of this snapshot, which a restart would not find.
+        data_directory::check(path)
+            .map_err(|it| failed("publishing", path, io::Error::other(it)))?;
         let _changes = lock(&self.changes);
         let complete = self.path(metadata.last, FileKind::Complete);
         let replaced = self.removals.before_replacement(&complete);
@@ -370,13 +373,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// An error of the operating system, with the operation and the file.
 fn failed(operation: &str, path: &Path, source: io::Error) -> SnapshotError {
-    let operation = format!("{operation} {}", path.display());
+    let operation = format!("{operation} {}", shown(path).display());
     SnapshotError::Io { operation, source: Box::new(source) }
 }
 
 fn damaged(path: &Path, detail: &str) -> SnapshotError {
     SnapshotError::Corrupt {
-        what: format!("the snapshot {}", path.display()),
+        what: format!("the snapshot {}", shown(path).display()),
         detail: detail.to_owned(),
     }
 }

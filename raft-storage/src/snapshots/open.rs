@@ -14,7 +14,7 @@ use super::format::{FileStart, Files, FormatError, Header, TRAILER_BYTES};
 use super::{
     Contents, FileKind, FileSnapshotStore, Presence, Shared, file_name, file_sets, files_in,
 };
-use crate::data_directory::{DirectoryError, DirectoryLock, Stage, io_error};
+use crate::data_directory::{DirectoryError, DirectoryLock, Stage, io_error, shown};
 use crate::error::OpenError;
 use crate::removals::{Removals, STEP_BYTES};
 use crate::store_directory::StoreDirectory;
@@ -55,7 +55,8 @@ impl FileSnapshotStore {
         identity: Identity,
         step_bytes: u64,
     ) -> Result<Self, OpenError> {
-        let (lock, stage) = store_directory(directory).lock(&identity)?;
+        let (held, lock, stage) = store_directory(directory).lock(&identity)?;
+        let directory = held.path();
         if stage.is_none() {
             store_directory(directory).identity_file.write(&identity, Stage::Ready)?;
         }
@@ -141,6 +142,7 @@ fn read_directory(
                 }
                 Err(FormatError::Io(source)) => return Err(io_error("read", &path)(source)),
                 Err(FormatError::Damaged(detail)) => {
+                    let path = shown(&path);
                     tracing::error!(path = %path.display(), detail, "a snapshot is damaged");
                     damaged.push(DamagedSnapshot { path, detail: detail.to_owned() });
                 }
@@ -192,6 +194,6 @@ pub(super) fn read_ends(
 }
 
 fn remove(path: &Path, removals: &Removals) -> Result<(), DirectoryError> {
-    tracing::info!(path = %path.display(), "removing an incomplete snapshot");
+    tracing::info!(path = %shown(path).display(), "removing an incomplete snapshot");
     removals.remove(path).map_err(io_error("remove", path))
 }

@@ -10,6 +10,7 @@ use raft_core::ports::{
 
 use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, FormatError};
 use super::{Pin, damaged, failed, file_sets, open};
+use crate::data_directory::{HeldDirectory, shown};
 use crate::file_set::packer::Packer;
 
 /// Reads a complete file, one chunk in memory at a time. The open file keeps the data readable
@@ -31,6 +32,8 @@ pub(super) struct FileSnapshotReader {
     in_order: (u64, u32),
     /// Keeps the data of a removed file. Dropped after the file is closed.
     _pin: Pin,
+    /// Keeps the paths valid: a reader may outlive its store.
+    _directory: Option<HeldDirectory>,
 }
 
 impl FileSnapshotReader {
@@ -45,6 +48,7 @@ impl FileSnapshotReader {
         });
         let (chunk, in_order) = (Vec::new(), (0, 0));
         Ok(Self {
+            _directory: HeldDirectory::containing(&path),
             file,
             path,
             metadata,
@@ -140,7 +144,7 @@ impl SnapshotReader for FileSnapshotReader {
         if offset > self.metadata.size_bytes {
             return Err(SnapshotError::Invalid(format!(
                 "offset {offset} is after the end of the snapshot {}",
-                self.path.display()
+                shown(&self.path).display()
             )));
         }
         self.offset = offset;

@@ -10,6 +10,7 @@ use raft_core::ports::{SnapshotError, SnapshotMetadata, SnapshotWriter};
 use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, Files, Header};
 use super::resumption::{self, Interrupted, Progress};
 use super::{FileKind, Registration, damaged, failed, file_sets};
+use crate::data_directory::shown;
 use crate::file_set::listing::{Listing, ListingError};
 use crate::file_set::unpacker::{UNSYNCED_BYTES_MAX, Unpacker};
 use crate::removals::Removed;
@@ -293,7 +294,7 @@ impl Drop for FileSnapshotWriter {
         // If this fails, the file is removed when the store is opened or receives a snapshot.
         if !keeps_file {
             self.removed = self.registration.shared.remove_file(&self.path).unwrap_or_else(|error| {
-                tracing::debug!(path = %self.path.display(), %error, "cannot remove a snapshot");
+                tracing::debug!(path = %shown(&self.path).display(), %error, "cannot remove a snapshot");
                 None
             });
         }

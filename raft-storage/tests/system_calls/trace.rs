@@ -59,6 +59,9 @@ pub(crate) fn failing_calls(calls: &[Call], directory: &Path, name: &str) -> Vec
     failing
 }
 
+/// The traced process opens its directories among its first descriptors.
+const DESCRIPTORS_MAX: usize = 32;
+
 /// A call that fails.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct FailingCall {
@@ -74,8 +77,14 @@ impl FailingCall {
     /// The options of `strace` that cause it below this directory.
     pub(crate) fn options(&self, directory: &Path) -> Vec<String> {
         let Self { call, error, file, number } = self;
-        let path = directory.join(file).display().to_string();
+        // `strace` compares paths as texts, and a store names its files through the handle of one of their directories.
+        let ends = file.ancestors().skip(1).filter_map(|held| file.strip_prefix(held).ok());
+        let through_handles = ends.flat_map(|end| {
+            (0..DESCRIPTORS_MAX).map(move |it| Path::new(&format!("/proc/self/fd/{it}")).join(end))
+        });
+        let paths = through_handles.chain([directory.join(file)]);
         let inject = format!("inject={call}:error={error}:when={number}");
-        vec!["-P".to_owned(), path, "-e".to_owned(), inject]
+        let selected = paths.flat_map(|path| ["-P".to_owned(), path.display().to_string()]);
+        selected.chain(["-e".to_owned(), inject]).collect()
     }
 }

@@ -12,6 +12,9 @@ use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{TcpFiles, TcpLoader};
 use time::{Duration, OffsetDateTime};
 
+/// Scripts read the certificate where etcd has it.
+const DIRECTORY: &str = "fixtures/client";
+
 /// A certificate that no authority has issued.
 #[derive(Debug)]
 pub(super) struct AutoTls {
@@ -25,8 +28,7 @@ impl AutoTls {
         if !(1..=1000).contains(&years) {
             return Err(format!("--self-signed-cert-validity is {years}, and must be 1 to 1000"));
         }
-        // Scripts read it where etcd has it.
-        Ok(Self { directory: data_dir.join("fixtures/client"), years })
+        Ok(Self { directory: data_dir.join(DIRECTORY), years })
     }
 
     /// The files of the certificate and of its key.
@@ -34,14 +36,15 @@ impl AutoTls {
         ["cert.pem", "key.pem"].map(|name| self.directory.join(name))
     }
 
-    /// Writes them, unless they can be used and do not expire soon.
-    pub(super) fn provide(&self) -> Result<(), Failure> {
-        let [certificate, key] = self.files();
+    /// Writes them, unless they can be used and do not expire soon. `data_dir` is the directory that the start has opened.
+    pub(super) fn provide(&self, data_dir: &Path) -> Result<(), Failure> {
+        let opened = Self { directory: data_dir.join(DIRECTORY), years: self.years };
+        let [certificate, key] = opened.files();
         let found = TcpLoader::load_with(TcpFiles::new(certificate, key), &OpenSsl);
         if found.is_ok_and(|it| it.certificate().expiry_warning(SystemTime::now()).is_none()) {
             return Ok(());
         }
-        self.write()
+        opened.write()
     }
 
     fn write(&self) -> Result<(), Failure> {
@@ -72,7 +75,7 @@ mod tests {
     fn certificate_is_where_etcd_has_it_and_stays_while_it_can_be_used() {
         let directory = tempfile::tempdir().unwrap();
         let provided = || {
-            AutoTls::new(directory.path(), None).unwrap().provide().unwrap();
+            AutoTls::new(directory.path(), None).unwrap().provide(directory.path()).unwrap();
             fs::read(directory.path().join("fixtures/client/cert.pem")).unwrap()
         };
         let first = provided();

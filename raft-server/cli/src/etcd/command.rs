@@ -8,11 +8,13 @@ use clap::{Args, FromArgMatches};
 use raft_server_daemon::etcd_fence::kept_directory;
 use raft_server_operations::config::{self, Config, Settings, Warning};
 use raft_server_operations::data::node_record::NodeRecord;
+use raft_server_operations::data::ownership::KeptOwner;
 use raft_server_operations::process::exit::{Cause, Exit, Failure};
 use raft_server_operations::process::supervisor::Readiness;
-use raft_server_operations::server::lacks_identity;
+use raft_server_operations::server::{lacks_identity, open_failure};
 use raft_server_operations::terminal::stderr::note;
 use raft_server_program::{serve, variables};
+use raft_storage::data_directory::{self, HeldDirectory};
 
 use super::directory::{Directory, DirectoryFlags, Prepared};
 use super::given::Given;
@@ -80,10 +82,12 @@ fn with_other_sources(mut given: Given) -> Result<Given, String> {
 
 fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure> {
     let settings = translated.settings.settings().map_err(invalid)?.or(of_native_variables()?);
+    let held = hold(&translated.data_dir)?;
+    let path = held.path();
+    let settings = Settings { data_dir: Some(path.to_owned()), ..settings };
     let (initial, mut notes) = (&translated.initial, translated.notes.clone());
     let configure =
         |place, record: Option<&NodeRecord>| configure(place, record, initial, &settings, flags);
-    let path = translated.data_dir.as_path();
     let mut directory = Directory { path, initial, flags, settings: &settings, notes: &mut notes };
     let ports = ports(initial, &settings, flags);
     // Such a member may wait for its place for ever.
@@ -98,12 +102,13 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
             if let Prepared::Node(record) = &prepared { Some(record.clone()) } else { None };
         configure(place(prepared, path, initial, &settings)?, record.as_deref())
     });
+    let configured = held.check().map_err(Failure::from).and(configured);
     let (config, warnings) = configured.inspect_err(|_| {
         // The log has not begun, and the next start would not say where the earlier data is.
         notes.iter().skip(translated.notes.len()).for_each(note);
     })?;
     if let Some(auto_tls) = &translated.auto_tls {
-        auto_tls.provide()?;
+        auto_tls.provide(path)?;
     }
     // After `etcdctl member update` neither the flag nor the data directory says where the member is.
     let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
@@ -126,6 +131,18 @@ fn serve(translated: &Translated, flags: &DirectoryFlags) -> Result<(), Failure>
     )?;
     copies::after_stop(path);
     Ok(())
+}
+
+/// Opens the data directory, and creates it if it is missing. A start may wait for other members, and what it has decided
+/// about one directory must not be done to a volume that arrives meanwhile.
+fn hold(data_dir: &Path) -> Result<HeldDirectory, Failure> {
+    if data_dir.as_os_str().is_empty() {
+        return Err(invalid(
+            "--data-dir is empty: name a directory, or remove the flag".to_owned(),
+        ));
+    }
+    let _kept = KeptOwner::of(data_dir);
+    data_directory::hold(data_dir).map_err(|error| open_failure(&error.into()))
 }
 
 /// A configuration with the ports of the member, which do not depend on its place. The start reports settings that are invalid.

@@ -19,6 +19,7 @@ use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::etcd_ids;
 use raft_server_operations::terminal::printable::printable;
 use raft_server_operations::terminal::stderr::note;
+use raft_storage::data_directory;
 use raft_transport_quic::{ClusterMembers, MembersError};
 use serde::{Deserialize, Serialize};
 
@@ -110,6 +111,7 @@ impl Election {
         while let Some(left) = deadline.checked_duration_since(Instant::now())
             && let Some((address, response)) = port.next_within(left)
         {
+            data_directory::check(&config.data_dir)?;
             let is_foreign = response.as_ref().is_ok_and(|it| !self.has_id_of_etcd(it));
             if is_foreign && foreign.insert(address.clone()) {
                 note(format_args!("{} belongs to another cluster. {FOREIGN}", printable(&address)));

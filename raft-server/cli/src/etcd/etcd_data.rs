@@ -12,6 +12,7 @@ use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::server::LOG_DIRECTORY;
 use raft_server_operations::server::etcd_ids::{continued, forced, last_of};
 use raft_server_store::{EtcdDatabase, EtcdLog, EtcdMember, EtcdSnapshot, EtcdSnapshotError};
+use raft_storage::data_directory::shown;
 
 use super::election::{Election, Outcome, Rank, Statement, Winner};
 use super::joining::place_in;
@@ -359,7 +360,8 @@ fn urls(member: &EtcdMember) -> Result<Vec<Url>, String> {
 
 /// A path for a shell in any directory.
 fn quoted(path: &Path) -> String {
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let path = shown(path);
+    let path = std::path::absolute(&path).unwrap_or(path);
     format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 

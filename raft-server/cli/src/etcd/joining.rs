@@ -13,6 +13,7 @@ use raft_server_operations::process::exit::{Exit, Failure};
 use raft_server_operations::process::supervisor;
 use raft_server_operations::server::bootstrap_request;
 use raft_server_operations::terminal::stderr::note;
+use raft_storage::data_directory;
 use raft_transport_quic::{ClusterMember, ClusterMembers};
 
 use super::election::Statement;
@@ -94,17 +95,18 @@ pub(super) fn wait_for_cluster(
     wait_for(async {
         loop {
             let response = ask_for_members(settings, &others, FIRST_QUESTION_TIME_MAX).await;
+            data_directory::check(data_dir)?;
             let is_meant = |it: &ClusterMembers| {
                 has_begun(it)
                     && !(initial.is_new && has_other_token(&it.introduction, &initial.token))
             };
             let obstacle = match response {
                 Ok(cluster) if is_meant(&cluster) => match member_at(&cluster, &listed.own) {
-                    Ok(found) => return place_of(found, &cluster),
+                    Ok(found) => return Ok(place_of(found, &cluster)),
                     Err(failure) => failure.into_message(),
                 },
                 _ if bootstrap_request::is_given(data_dir) => {
-                    return Place::first(listed, &initial.token);
+                    return Ok(Place::first(listed, &initial.token));
                 }
                 Ok(_) => "the other members have not begun it".to_owned(),
                 Err(failure) => failure.into_message(),
@@ -119,7 +121,7 @@ pub(super) fn wait_for_cluster(
             }
             tokio::time::sleep(PAUSE).await;
         }
-    })
+    })?
 }
 
 /// The place of the member that was added in place of this node, if the other members list one that has never started.

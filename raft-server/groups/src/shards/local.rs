@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use raft_core::ports::StorageFailure;
 use raft_core::{GroupId, Incarnation, NodeId};
 use raft_server_node::NodeThread;
+use raft_server_node::hosted::Guarded;
 
 use super::engine::ShardEngine;
 use super::format::{Fact, Record, ShardNote};
@@ -19,10 +20,12 @@ use crate::parts::Parts;
 use crate::registry::Absence;
 use crate::unpoisoned::lock;
 
+type Engine = Arc<Guarded<Box<dyn ShardEngine>>>;
+
 pub(super) struct Local {
     pub(super) parts: Arc<Parts>,
     /// Taken when the host stops: a handle must not keep its files from the next start.
-    pub(super) engine: Mutex<Option<Arc<dyn ShardEngine>>>,
+    pub(super) engine: Mutex<Option<Engine>>,
     /// `None` if the shards have no sessions.
     pub(super) management: Option<Management>,
     pub(super) table: Mutex<Table>,
@@ -36,7 +39,8 @@ impl Local {
         engine: Box<dyn ShardEngine>,
         management: Option<Management>,
     ) -> Arc<Self> {
-        let (parts, engine) = (Arc::clone(parts), Mutex::new(Some(engine.into())));
+        let engine = Arc::new(Guarded::new(engine, parts.directories()));
+        let (parts, engine) = (Arc::clone(parts), Mutex::new(Some(engine)));
         let (table, questions, offers) = Default::default();
         Arc::new(Self { parts, engine, management, table, questions, offers })
     }
@@ -105,8 +109,12 @@ impl Local {
         }
     }
 
-    pub(super) fn engine(&self) -> Result<Arc<dyn ShardEngine>, StorageFailure> {
-        lock(&self.engine).clone().ok_or_else(|| StorageFailure::of("the host has stopped"))
+    /// The engine, if the directories of the host are still in place: its calls open and remove shards. May block.
+    pub(super) fn engine(&self) -> Result<Engine, StorageFailure> {
+        let engine = lock(&self.engine).clone();
+        let engine = engine.ok_or_else(|| StorageFailure::of("the host has stopped"))?;
+        engine.check().map_err(StorageFailure::of)?;
+        Ok(engine)
     }
 
     /// Makes a call that may block for long, such as one that reads or writes a whole shard.

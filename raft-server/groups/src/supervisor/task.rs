@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::Settings;
+use raft_server_node::hosted::DirectoryWatch;
 use raft_server_node::{NodeHandle, StopReason};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -40,6 +41,7 @@ pub(crate) struct Supervisor {
     /// The syncs of the log at the last tick, and for how many ticks the next one has been in progress.
     log_wait: (u64, u32),
     reason: StopReason,
+    _watch: DirectoryWatch,
 }
 
 /// A host sends two beacons in each heartbeat interval.
@@ -59,9 +61,10 @@ pub(crate) fn silent_ticks_max(settings: &Settings) -> u32 {
 }
 
 impl Supervisor {
-    pub(crate) fn new(parts: Arc<Parts>, spreads_leaders: bool) -> Self {
+    pub(crate) fn new(parts: Arc<Parts>, spreads_leaders: bool, watch: DirectoryWatch) -> Self {
         let spreading = spreads_leaders.then(|| Spreading::new(silent_ticks_max(&parts.settings)));
-        Self { parts, spreading, ticks: 0, log_wait: (0, 0), reason: StopReason::RuntimeEnded }
+        let reason = StopReason::RuntimeEnded;
+        Self { parts, spreading, ticks: 0, log_wait: (0, 0), reason, _watch: watch }
     }
 
     pub(crate) async fn run(mut self) {
@@ -88,6 +91,9 @@ impl Supervisor {
             && timeout(END_TIME_MAX, transport.free_resources()).await.is_err()
         {
             tracing::warn!(target: TARGET, "the transport still has its port");
+        }
+        if let Err(changed) = parts.directories().last_check() {
+            self.reason = StopReason::DirectoryChanged(changed);
         }
         tracing::info!(target: TARGET, reason = %self.reason, "the host has stopped");
     }
@@ -217,6 +223,7 @@ impl Drop for Supervisor {
         // The callback may hold a handle of the host.
         let callback = lock(&parts.unknown.callback).take();
         drop((callback, lock(&parts.snapshots).take()));
+        drop(std::mem::take(&mut *lock(&parts.directories)));
         parts.stopped.send_replace(Some(self.reason.clone()));
     }
 }

@@ -53,6 +53,7 @@ pub(super) fn of_stop(reason: &StopReason) -> Note {
         StopReason::Shutdown | StopReason::ShutdownTimedOut { .. } | StopReason::RuntimeEnded => {
             return Note::ShutDown;
         }
+        StopReason::DirectoryChanged(_) => "its data directory was replaced or deleted".into(),
         StopReason::Storage(_) => format!("its log store failed{space}"),
         StopReason::StateMachineStorage(_) => {
             format!("its state machine failed to use its storage{space}")

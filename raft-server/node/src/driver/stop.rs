@@ -72,7 +72,9 @@ impl Driver {
             waiting.return_to(&mut remaining);
         }
         remaining.refuse_requests();
-        let reason = match (reason, left_behind) {
+        // The check before the state machine is closed may find the cause of another failure.
+        let changed = remaining.failure.take_if(|it| matches!(it, StopReason::DirectoryChanged(_)));
+        let reason = match (changed.unwrap_or(reason), left_behind) {
             (StopReason::Shutdown, Some(thread)) => {
                 StopReason::ShutdownTimedOut { port: thread.port() }
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use raft_storage::data_directory::shown;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -71,7 +72,11 @@ impl NodeHandle {
         &self,
         moment: Moment,
     ) -> Result<Vec<SavedRecording>, RecordingError> {
-        self.in_directory(move |keeper| Ok(keeper.select(moment)?.0)).await
+        let mut files = self.in_directory(move |keeper| Ok(keeper.select(moment)?.0)).await?;
+        for file in &mut files {
+            file.path = shown(&file.path);
+        }
+        Ok(files)
     }
 
     /// Has the node save its recording within a few seconds, because the embedder has raised an alarm. No effect unless the node

@@ -4,6 +4,7 @@ mod child;
 mod log;
 mod schedule;
 
+pub use crate::directories::{Directories, DirectoryWatch, Guarded};
 pub use crate::driver::{HostedDriver, Pass};
 pub use crate::host::WorkerPool;
 pub use crate::life::Occasion;

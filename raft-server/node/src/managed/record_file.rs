@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::Path;
 
 use bytes::{Buf, Bytes};
 use raft_core::LogIndex;
 use raft_core::ports::StorageFailure;
+use raft_storage::data_directory::{self, HeldDirectory};
 
 const NAME: &str = "sessions";
 
@@ -19,7 +20,8 @@ pub(crate) const CHANGE: LogIndex = LogIndex(u64::MAX);
 
 #[derive(Debug)]
 pub(crate) struct RecordFile {
-    directory: PathBuf,
+    /// The start of the node reports a failure.
+    directory: Result<HeldDirectory, StorageFailure>,
     file: Option<File>,
     /// The index of the record, if the file exists.
     pub(crate) index: Option<LogIndex>,
@@ -30,14 +32,20 @@ pub(crate) struct RecordFile {
 }
 
 impl RecordFile {
-    pub(crate) fn within(directory: PathBuf) -> Self {
+    pub(crate) fn within(directory: &Path) -> Self {
+        let directory = data_directory::hold(directory).map_err(StorageFailure::of);
         let (file, index, record_bytes, outputs) = Default::default();
         Self { directory, file, index, record_bytes, outputs }
     }
 
+    pub(crate) fn directory(&self) -> Option<HeldDirectory> {
+        self.directory.clone().ok()
+    }
+
     /// Returns the record, if there is one.
     pub(crate) fn read(&mut self) -> Result<Option<Bytes>, StorageFailure> {
-        let path = self.directory.join(NAME);
+        let directory = self.directory.clone()?;
+        let path = directory.join(NAME);
         let mut rest = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => Bytes::from(read.map_err(|error| self.failure(error))?),
@@ -48,20 +56,20 @@ impl RecordFile {
         let file = File::options().append(true).open(path).map_err(|it| self.failure(it))?;
         file.set_len((size - rest.len()) as u64).map_err(|error| self.failure(error))?;
         // The process may have ended between a rename and its sync.
-        File::open(&self.directory).and_then(|it| it.sync_all()).map_err(|it| self.failure(it))?;
+        File::open(&directory).and_then(|it| it.sync_all()).map_err(|it| self.failure(it))?;
         (self.file, self.index, self.record_bytes) = (Some(file), Some(index), record.len() as u64);
         Ok(Some(record))
     }
 
     /// Replaces the file, atomically and durably.
     pub(crate) fn replace(&mut self, index: LogIndex, record: &[u8]) -> Result<(), StorageFailure> {
-        raft_storage::data_directory::create(&self.directory).map_err(StorageFailure::of)?;
-        let draft = self.directory.join("sessions.new");
+        let directory = self.directory.clone()?;
+        let draft = directory.join("sessions.new");
         let written = File::create(&draft).and_then(|mut file| {
             file.write_all(&frame(index, record))?;
             file.sync_all()?;
-            fs::rename(&draft, self.directory.join(NAME))?;
-            File::open(&self.directory)?.sync_all().map(|()| file)
+            fs::rename(&draft, directory.join(NAME))?;
+            File::open(&directory)?.sync_all().map(|()| file)
         });
         self.file = Some(written.map_err(|error| self.failure(error))?);
         (self.index, self.record_bytes) = (Some(index), record.len() as u64);
@@ -81,7 +89,8 @@ impl RecordFile {
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> StorageFailure {
-        StorageFailure::of(format!("cannot use {}: {cause}", self.directory.join(NAME).display()))
+        let path = self.directory.as_ref().map(|it| it.name().join(NAME)).unwrap_or_default();
+        StorageFailure::of(format!("cannot use {}: {cause}", path.display()))
     }
 }
 

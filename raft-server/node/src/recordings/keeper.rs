@@ -8,6 +8,7 @@ use std::{fs, thread};
 
 use raft_core::ClusterId;
 use raft_core::recording::Recording;
+use raft_storage::data_directory::shown;
 use tokio::sync::{Semaphore, watch};
 
 use super::directory::{self, Moment, SavedRecording};
@@ -69,11 +70,11 @@ impl Keeper {
             let cause = recording.label().cause.name();
             match directory::save(&directory, keeper.cluster, &keeper.options, &recording) {
                 Ok(path) => {
-                    tracing::info!(target: TARGET, file = %path.display(), cause, "recording saved")
+                    tracing::info!(target: TARGET, file = %shown(&path).display(), cause, "recording saved")
                 }
                 Err(error) => {
-                    let directory = directory.display();
-                    tracing::warn!(target: TARGET, %directory, cause, %error, "a recording is not saved");
+                    let directory = shown(&directory);
+                    tracing::warn!(target: TARGET, directory = %directory.display(), cause, %error, "a recording is not saved");
                 }
             }
             keeper.end_save();

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use raft_storage::data_directory::HeldDirectory;
+
 use crate::disk_budget::DiskBudget;
 
 /// How much a node [records](raft_core::recording), and where it saves that.
@@ -10,6 +12,8 @@ use crate::disk_budget::DiskBudget;
 pub struct RecordingOptions {
     pub(crate) memory_bytes_max: usize,
     pub(super) directory: Option<PathBuf>,
+    /// Keeps the path of the directory valid.
+    parent: Option<HeldDirectory>,
     pub(super) directory_bytes_max: u64,
     pub(super) disk: Option<DiskBudget>,
 }
@@ -26,6 +30,7 @@ impl RecordingOptions {
         Self {
             memory_bytes_max: Self::MEMORY_BYTES_DEFAULT,
             directory: None,
+            parent: None,
             directory_bytes_max: Self::DIRECTORY_BYTES_DEFAULT,
             disk: None,
         }
@@ -62,5 +67,18 @@ impl RecordingOptions {
     ) -> Self {
         self.disk = Some(DiskBudget::new(reserve_bytes, free_bytes));
         self
+    }
+
+    /// Opens the parent of the directory, so that no file is written or removed in a volume that covers it later. The directory
+    /// itself may not exist yet, and an operator may delete it.
+    pub(crate) fn held(self) -> Self {
+        let Some(directory) = self.directory.as_ref().filter(|_| self.parent.is_none()) else {
+            return self;
+        };
+        let Some((parent, name)) = directory.parent().zip(directory.file_name()) else {
+            return self;
+        };
+        let Ok(parent) = HeldDirectory::open_apart(parent) else { return self };
+        Self { directory: Some(parent.join(name)), parent: Some(parent), ..self }
     }
 }

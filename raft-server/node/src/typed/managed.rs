@@ -62,16 +62,9 @@ impl NodeBuilder {
     /// switches to the machine's latest version once every member contains it. Propose with a [`TypedHandle`](super::TypedHandle).
     #[must_use]
     pub fn managed<M: Versioned>(self, machine: Managed<M>) -> Self {
-        self.managed_through(Arc::clone(&machine.view))
-            .supports(SESSION_IDS, 1)
-            .state_machine(machine)
-    }
-
-    /// For a host whose state machine keeps the [record](crate::hosted::ManagedRecord) itself, as a shard does.
-    #[must_use]
-    pub fn managed_through(mut self, view: Arc<ManagedView>) -> Self {
-        self.managed = Some(view);
-        self
+        let directory = machine.file.as_ref().and_then(RecordFile::directory);
+        let builder = directory.into_iter().fold(self, Self::watch_directory);
+        builder.managed_through(Arc::clone(&machine.view)).supports(SESSION_IDS, 1).state_machine(machine)
     }
 }
 
@@ -98,10 +91,11 @@ impl<M: Versioned> Managed<M> {
         }
     }
 
-    /// Where a machine on disk has its file `sessions`. Keep that file together with the engine's files.
+    /// Where a machine on disk has its file `sessions`. Keep that file together with the engine's files. The directory is
+    /// created and opened now, and the node [watches](NodeBuilder::watch_directory) it.
     #[must_use]
     pub fn directory(self, directory: impl Into<PathBuf>) -> Self {
-        Self { file: M::IS_ON_DISK.then(|| RecordFile::within(directory.into())), ..self }
+        Self { file: M::IS_ON_DISK.then(|| RecordFile::within(&directory.into())), ..self }
     }
 
     /// Whether the cluster keeps the earlier version, and so can be rolled back, until [`NodeHandle::upgrade`](crate::NodeHandle::upgrade).

@@ -48,6 +48,11 @@ impl KeptOwner {
         Self(geteuid().is_root().then(|| Owned::find(directory)).flatten())
     }
 
+    /// Changes no owner, because other files may be at the path by now.
+    pub fn abandon(&mut self) {
+        self.0 = None;
+    }
+
     /// These entries of the directory count as created by this process, although they were there before.
     pub(crate) fn replaces(&mut self, names: &[&str]) {
         if let Some(Owned { path, of_root, .. }) = &mut self.0 {

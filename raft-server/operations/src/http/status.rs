@@ -12,6 +12,7 @@ use raft_server_node::TransferProgress;
 use raft_server_protocol::settings::{ReplicatedSetting, settings as replicated_settings};
 use raft_server_protocol::space::SpaceReport;
 use raft_server_protocol::wire::{PROTOCOL_VERSION, Role};
+use raft_storage::data_directory::shown;
 use raft_transport_quic::PeerStatus;
 use serde::Serialize;
 
@@ -177,7 +178,7 @@ pub(super) async fn view(watched: &Watched) -> View {
         version: env!("CARGO_PKG_VERSION"),
         protocol: Protocol { wire: raft_core::wire::FORMAT_VERSION, client: PROTOCOL_VERSION },
         uptime_seconds: about.started.elapsed().as_secs(),
-        data_dir: about.data_dir.clone(),
+        data_dir: shown(&about.data_dir),
         certificate_expires_unix: unix_seconds(about.first_expiry()),
         role: Role::from(raft.role).name(),
         term: raft.term.get(),

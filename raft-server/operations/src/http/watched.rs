@@ -7,6 +7,7 @@ use std::time::{Instant, SystemTime};
 use raft_server_node::NodeHandle;
 use raft_server_port::ClientApiMonitor;
 use raft_server_protocol::space::SpaceMonitor;
+use raft_storage::data_directory::HeldDirectory;
 use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
@@ -57,8 +58,10 @@ pub(crate) struct About {
     pub(crate) identity: raft_core::Identity,
     /// The members with their addresses.
     pub(crate) members: Vec<Member>,
-    /// The data directory.
+    /// The data directory. The path leads through `held`.
     pub(crate) data_dir: PathBuf,
+    /// `None` if a test supplies the stores.
+    pub(crate) held: Option<HeldDirectory>,
     /// The certificate of the node.
     pub(crate) certificate: TlsIdentity,
     /// That of its port for clients of etcd, if this has one of its own.

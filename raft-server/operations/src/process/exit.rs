@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use raft_core::ports::StorageFailure;
+use raft_storage::data_directory::{DirectoryChanged, shown_in};
 
 use crate::terminal::stderr::note;
 
@@ -48,11 +49,13 @@ pub struct Failure {
     remedy: Option<Remedy>,
 }
 
-/// What a node with self-repair can do about a failure.
+/// What can be done about a failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Remedy {
     ReplaceData,
     Restart,
+    /// Only an operator knows which directory has the node's data.
+    FindDirectory,
 }
 
 /// What may have caused a failure, beside what its message names.
@@ -74,6 +77,12 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
+impl From<DirectoryChanged> for Failure {
+    fn from(changed: DirectoryChanged) -> Self {
+        Self { remedy: Some(Remedy::FindDirectory), ..Self::new(Exit::Storage, changed) }
+    }
+}
+
 impl Failure {
     /// A failure with the message of an error.
     pub fn new(exit: Exit, error: impl fmt::Display) -> Self {
@@ -88,7 +97,7 @@ impl Failure {
 
     /// A failure with an exit code of the commands that send requests.
     pub fn with_code(code: u8, error: impl fmt::Display, cause: Cause) -> Self {
-        Self { code, message: error.to_string(), cause, remedy: None }
+        Self { code, message: shown_in(&error.to_string()).into_owned(), cause, remedy: None }
     }
 
     pub(crate) fn restart(exit: Exit, reason: impl fmt::Display) -> Self {
@@ -99,6 +108,12 @@ impl Failure {
     #[must_use]
     pub fn needs_restart(&self) -> bool {
         self.remedy == Some(Remedy::Restart)
+    }
+
+    /// Whether another directory may be at the path of the data directory. The process must then leave that path alone.
+    #[must_use]
+    pub fn is_directory_change(&self) -> bool {
+        self.remedy == Some(Remedy::FindDirectory)
     }
 
     /// Lets it count as [damage](StorageFailure::damage), although its message does not say so.
@@ -145,7 +160,7 @@ impl Failure {
     pub fn because(self, cause: Option<String>) -> Self {
         match cause {
             Some(cause) if self.code == Exit::Storage as u8 => {
-                Self { message: format!("{}; {cause}", self.message), ..self }
+                Self { message: format!("{}; {}", self.message, shown_in(&cause)), ..self }
             }
             Some(_) | None => self,
         }

@@ -4,10 +4,9 @@
 //! learns it from the first peer that has one, and keeps it with its data: when the cluster is recovered
 //! from the loss of its quorum, the fingerprint changes, and the members that were given up are refused.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_server_node::NodeHandle;
+use raft_server_node::{HeldDirectory, NodeHandle};
 use raft_transport_quic::QuicTransport;
 
 use crate::data::node_record::NodeRecord;
@@ -16,7 +15,7 @@ use crate::data::node_record::NodeRecord;
 const TARGET: &str = "raft_server::server::cluster_mark";
 
 /// Waits until a cluster has admitted the node, and writes its fingerprint to the data directory.
-pub(super) async fn keep(node: NodeHandle, transport: Arc<QuicTransport>, data_dir: PathBuf) {
+pub(super) async fn keep(node: NodeHandle, transport: Arc<QuicTransport>, data_dir: HeldDirectory) {
     let mut membership = node.membership();
     let fingerprint = loop {
         let is_admitted = !membership.borrow_and_update().membership.members().is_empty();

@@ -2,20 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use raft_core::{FirstElection, Identity, Incarnation};
 use raft_server_node::{Node, NodeBuilder, NodeHandle};
 use raft_server_protocol::program_name::PROGRAM;
+use raft_storage::data_directory::{self, HeldDirectory};
 use raft_transport_quic::QuicTransport;
 use tokio::task::JoinSet;
 
+use super::failure::open_failure;
 use super::moved_members::MovedMembers;
 use super::open::{Opened, Storage};
 use super::repair::{self, Note};
 use super::{cluster_mark, recordings, roles, snapshots};
 use crate::config::{Config, ProgramKind};
 use crate::data::node_record::NodeRecord;
+use crate::data::ownership;
 use crate::process::exit::{Exit, Failure};
 
 /// The name by which log filters select these lines.
@@ -24,6 +28,8 @@ const TARGET: &str = "raft_server::server::start";
 /// What a data directory says about the node's place in its cluster.
 #[derive(Debug)]
 pub struct Directory {
+    /// All work in the directory goes through this.
+    pub(crate) held: HeldDirectory,
     pub(super) record: NodeRecord,
     pub(super) kind: ProgramKind,
     has_membership: bool,
@@ -49,14 +55,29 @@ impl Directory {
         config: &Config,
         storage: S,
     ) -> Result<(Prepared, S::Machine), Failure> {
+        let held = hold(&config.data_dir).await?;
+        let opened = Self::open_held(&within(config, &held), storage, held.clone()).await;
+        // What has failed in a directory that has changed says nothing about the data.
+        opened.map_err(|failure| held.check().err().map_or(failure, Failure::from))
+    }
+
+    async fn open_held<S: Storage>(
+        config: &Config,
+        storage: S,
+        held: HeldDirectory,
+    ) -> Result<(Prepared, S::Machine), Failure> {
         // The cluster agrees only a few times in a row, and a turn without its agreement takes seconds.
         let Opened { mut record, log, store, snapshots } = loop {
             if config.self_repair.is_some() {
                 repair::replace_damaged(config, S::KIND).await?;
             }
-            let (opening, storage) = (config.clone(), storage.clone());
-            let opened =
-                tokio::task::spawn_blocking(move || Opened::open(&opening, &storage)).await;
+            let (opening, storage, held) = (config.clone(), storage.clone(), held.clone());
+            let open = move || {
+                // The caller may give up, and the path must stay valid.
+                let _held = held;
+                Opened::open(&opening, &storage)
+            };
+            let opened = tokio::task::spawn_blocking(open).await;
             match opened {
                 Ok(Ok(opened)) => break opened,
                 Ok(Err(failure)) if config.self_repair.is_some() => {
@@ -76,11 +97,15 @@ impl Directory {
         let first_voters = log.first_voters().map_or(0, BTreeSet::len);
 
         let builder = Node::builder().store(log).snapshots(snapshots::options(config, snapshots));
-        let builder = recordings::configure(builder, config);
-        let builder = roles::configure(builder, config, &mut record, has_membership).await?;
-        let (identity, directory) =
-            (record.identity, Some(Self { record, kind: S::KIND, has_membership, first_voters }));
-        Ok((Prepared { identity, builder, directory }, store))
+        let builder = recordings::configure(builder, config).watch_directory(held.clone());
+        let builder = match S::KIND {
+            ProgramKind::KeyValue => builder.state_machine_is_held(),
+            ProgramKind::Typed => builder,
+        };
+        let builder = roles::configure(builder, config, &held, &mut record, has_membership).await?;
+        let identity = record.identity;
+        let directory = Some(Self { held, record, kind: S::KIND, has_membership, first_voters });
+        Ok((Prepared { identity, builder, directory }, store.into_inner()))
     }
 
     /// Logs what a node without a membership, or with an empty log, waits for.
@@ -108,13 +133,13 @@ impl Directory {
         client: Option<SocketAddr>,
         tasks: &mut JoinSet<()>,
     ) {
-        tasks.spawn(roles::keep(node.clone(), self.record.roles, config.data_dir.clone()));
+        tasks.spawn(roles::keep(node.clone(), self.record.roles, self.held.clone()));
         if self.record.bootstrap.is_none() {
-            let data_dir = config.data_dir.clone();
+            let data_dir = self.held.clone();
             tasks.spawn(cluster_mark::keep(node.clone(), Arc::clone(transport), data_dir));
         }
         if config.self_repair.is_some() {
-            let (record, data_dir) = (self.record.clone(), config.data_dir.clone());
+            let (record, data_dir) = (self.record.clone(), self.held.clone());
             tasks.spawn(repair::keep_up(
                 node.clone(),
                 record,
@@ -128,10 +153,28 @@ impl Directory {
             transport: Arc::clone(transport),
             client,
             listed: config.members.clone(),
-            data_dir: config.data_dir.clone(),
+            data_dir: self.held.clone(),
         };
         tasks.spawn(moved.follow(self.record.addresses));
     }
+}
+
+/// The configuration with a `data_dir` that leads through the handle. It is valid while the directory is held.
+pub(super) fn within(config: &Config, held: &HeldDirectory) -> Config {
+    Config { data_dir: held.path().to_owned(), ..config.clone() }
+}
+
+/// Opens the data directory, or creates it.
+async fn hold(data_dir: &Path) -> Result<HeldDirectory, Failure> {
+    let data_dir = data_dir.to_owned();
+    let hold = move || {
+        data_directory::hold(&data_dir).map_err(|error| {
+            open_failure(&error.into()).because(ownership::cause_of_failure(&data_dir))
+        })
+    };
+    tokio::task::spawn_blocking(hold).await.map_err(|error| {
+        Failure::new(Exit::Halted, format!("the data could not be opened: {error}"))
+    })?
 }
 
 /// What a bootstrapped node logs before the first election.

@@ -49,6 +49,7 @@ pub fn client_api_failure(error: &ClientApiError) -> Failure {
 /// A node that cannot start.
 pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
     match error {
+        StartError::DirectoryChanged(changed) => changed.clone().into(),
         StartError::Recovery(RecoveryError::Broken { .. }) => Failure::new(
             Exit::Halted,
             format!("{error}: {PROGRAM} log mark-fixed --data-dir {}", data_dir.display()),
@@ -118,6 +119,9 @@ pub(super) fn stop_failure(reason: &StopReason) -> Failure {
         return retired(retirement).context("the node has stopped");
     }
     let exit = match reason {
+        StopReason::DirectoryChanged(changed) => {
+            return Failure::from(changed.clone()).context("the node has stopped");
+        }
         StopReason::Storage(_)
         | StopReason::StateMachineStorage(_)
         | StopReason::Restore { .. } => Exit::Storage,

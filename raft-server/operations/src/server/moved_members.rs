@@ -11,13 +11,13 @@
 //! - The node leads.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{Membership, MembershipChange, NodeId, RoleKind};
 use raft_server_node::NodeHandle;
 use raft_server_protocol::program_name::PROGRAM;
+use raft_storage::data_directory::HeldDirectory;
 use raft_transport_quic::QuicTransport;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
@@ -89,7 +89,7 @@ pub(super) struct MovedMembers {
     /// The address of the port for clients, if it is open.
     pub(super) client: Option<SocketAddr>,
     pub(super) listed: Vec<Member>,
-    pub(super) data_dir: PathBuf,
+    pub(super) data_dir: HeldDirectory,
 }
 
 impl MovedMembers {

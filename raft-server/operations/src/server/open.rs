@@ -2,13 +2,14 @@
 //! directory.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_core::ports::BootstrapFingerprint;
 use raft_core::{Identity, LogIndex, Membership, NodeId};
 use raft_server_node::HistoryId;
+use raft_server_node::hosted::{Directories, Guarded};
 use raft_server_protocol::program_name::PROGRAM;
-use raft_storage::data_directory::{self, DirectoryLock, IdentityFile, Stage, wait_until_unlocked};
+use raft_storage::data_directory::{self, DirectoryLock, IdentityFile, Stage, shown};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
 use super::failure::{bootstrap_beside_data, open_failure, yielded_before};
@@ -56,16 +57,11 @@ pub trait Storage: Clone + Send + 'static {
     }
 }
 
-/// Waits until the stores in a data directory are closed, at most for `timeout`. A store that is
+/// Waits until this process has closed the stores in a data directory, at most for `timeout`. A store that is
 /// open when the process exits aborts the process, and the exit code is lost.
 pub fn wait_until_closed(data_dir: &Path, timeout: Duration) {
-    let deadline = Instant::now() + timeout;
-    let directories = [LOG_DIRECTORY, STORE_DIRECTORY, SNAPSHOT_DIRECTORY];
-    for directory in directories.map(|name| data_dir.join(name)) {
-        let remaining = deadline.saturating_duration_since(Instant::now());
-        if !wait_until_unlocked(&directory, remaining) {
-            tracing::warn!(target: TARGET, directory = %directory.display(), "exiting while this store is open");
-        }
+    if !data_directory::wait_until_closed(data_dir, timeout) {
+        tracing::warn!(target: TARGET, directory = %shown(data_dir).display(), "exiting while a store is open");
     }
 }
 
@@ -76,7 +72,7 @@ pub(super) struct Opened<M> {
     /// The log.
     pub(super) log: RecoveredLog,
     /// The state machine.
-    pub(super) store: M,
+    pub(super) store: Guarded<M>,
     /// The snapshots. Incomplete ones are removed.
     pub(super) snapshots: FileSnapshotStore,
 }
@@ -132,7 +128,7 @@ impl<M> Opened<M> {
         if read(&config.data_dir)?.is_none() {
             write(&record, &config.data_dir)?;
         }
-        let store = storage.open(&config.data_dir, record.identity)?;
+        let store = open_machine(storage, &config.data_dir, record.identity)?;
         let snapshot_dir = config.data_dir.join(SNAPSHOT_DIRECTORY);
         let snapshots = FileSnapshotStore::open(snapshot_dir, record.identity)
             .map_err(|error| open_failure(&error))?;
@@ -175,6 +171,20 @@ impl<M> Opened<M> {
         }
         Ok(Self { record, log, store, snapshots })
     }
+}
+
+/// The engine of a typed program may resolve the path again, so it is opened and closed only while the directory is in place.
+fn open_machine<S: Storage>(
+    storage: &S,
+    data_dir: &Path,
+    identity: Identity,
+) -> Result<Guarded<S::Machine>, Failure> {
+    data_directory::check(data_dir)?;
+    let directories = match S::KIND {
+        ProgramKind::Typed => Directories::containing(data_dir),
+        ProgramKind::KeyValue => Directories::default(),
+    };
+    Ok(Guarded::new(storage.open(data_dir, identity)?, directories))
 }
 
 /// Checks the format and the owner of every store before one is opened, because that writes to it: a
@@ -272,7 +282,8 @@ fn create(config: &Config, kind: ProgramKind) -> Result<NodeRecord, Failure> {
     }
     let record = new_record(config, fingerprint(config));
     write(&record, data_dir)?;
-    let (directory, incarnation) = (data_dir.display(), record.identity.incarnation);
+    let shown = shown(data_dir);
+    let (directory, incarnation) = (shown.display(), record.identity.incarnation);
     tracing::info!(target: TARGET, %directory, %incarnation, bootstrap = config.bootstrap, "data directory created");
     Ok(record)
 }

@@ -11,7 +11,7 @@ use raft_server_node::Origin;
 use raft_server_node::recovery::{clock_floor, first_change};
 use raft_server_protocol::program_name::PROGRAM;
 use raft_server_protocol::space;
-use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
+use raft_storage::data_directory::{self, DirectoryLock, HeldDirectory, LOCK_FILE, Stage};
 use raft_storage::open_snapshot_file;
 
 use super::failure::open_failure;
@@ -76,6 +76,10 @@ pub fn create<T>(
 ) -> Result<T, Failure> {
     // Dropped after the stores are closed.
     let mut kept = KeptOwner::of(data_dir);
+    // The stores of the draft are moved, perhaps before their last thread has ended.
+    let held = data_directory::create(data_dir).and_then(|()| HeldDirectory::open_apart(data_dir));
+    let held = held.map_err(|error| open_failure(&error.into()))?;
+    let data_dir = held.path();
     let _lock = claim(data_dir)?;
     kept.replaces(&[
         LOCK_FILE,
@@ -85,7 +89,9 @@ pub fn create<T>(
         SNAPSHOT_DIRECTORY,
     ]);
     let draft = data_dir.join(DRAFT_DIRECTORY);
-    let filled = fill(&draft)?;
+    let filled = fill(&draft);
+    held.check_alone().inspect_err(|_| kept.abandon())?;
+    let filled = filled?;
     publish(&draft, data_dir)
         .map_err(|error| Failure::new(Exit::Storage, failed("renaming", &draft, &error)))?;
     Ok(filled)

@@ -1,8 +1,6 @@
 //! States the roles of a node to its peers, and remembers whether it has joined without theirs.
 
-use std::path::{Path, PathBuf};
-
-use raft_server_node::{NodeBuilder, NodeHandle, RolesStanding, StatedRoles};
+use raft_server_node::{HeldDirectory, NodeBuilder, NodeHandle, RolesStanding, StatedRoles};
 use raft_server_protocol::roles::digest;
 
 use crate::config::Config;
@@ -16,6 +14,7 @@ const TARGET: &str = "raft_server::server::roles";
 pub(super) async fn configure(
     builder: NodeBuilder,
     config: &Config,
+    data_dir: &HeldDirectory,
     record: &mut NodeRecord,
     has_membership: bool,
 ) -> Result<NodeBuilder, Failure> {
@@ -24,13 +23,13 @@ pub(super) async fn configure(
     let joins = !has_membership && roles == StatedRoles::None && !config.is_witness();
     if joins && record.roles == RolesStanding::Settled {
         record.roles = RolesStanding::Joining;
-        store(&config.data_dir, record.roles).await?;
+        store(data_dir, record.roles).await?;
     }
     Ok(builder.state_roles(roles, record.roles))
 }
 
 /// Records each change of the standing.
-pub(super) async fn keep(node: NodeHandle, mut stored: RolesStanding, data_dir: PathBuf) {
+pub(super) async fn keep(node: NodeHandle, mut stored: RolesStanding, data_dir: HeldDirectory) {
     let mut history = node.history();
     loop {
         let changed =
@@ -43,8 +42,9 @@ pub(super) async fn keep(node: NodeHandle, mut stored: RolesStanding, data_dir: 
     }
 }
 
-async fn store(data_dir: &Path, standing: RolesStanding) -> Result<(), Failure> {
-    let data_dir = data_dir.to_owned();
+async fn store(data_dir: &HeldDirectory, standing: RolesStanding) -> Result<(), Failure> {
+    // The write may outlive its caller, and its path must stay valid.
+    let data_dir = data_dir.clone();
     let write = move || NodeRecord::update(&data_dir, |record| record.roles = standing);
     match tokio::task::spawn_blocking(write).await {
         Ok(written) => written.map_err(|error| Failure::with_sources(Exit::Storage, &error)),

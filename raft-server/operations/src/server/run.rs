@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use raft_core::durations::Readable;
-use raft_server_node::{NodeHandle, StopReason};
+use raft_server_node::{HeldDirectory, NodeHandle, StopReason};
 use raft_server_port::probes::Check;
 use raft_transport_quic::MembersQuestion;
 use tokio::task::JoinSet;
@@ -103,6 +103,19 @@ impl Running {
     /// [need only a restart](Failure::needs_restart).
     pub async fn run_until(
         self,
+        signals: Signals,
+        readiness: Readiness,
+        end: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
+        let held = self.held();
+        let outcome = self.run(signals, readiness, end).await;
+        // Neither a restart nor a repair may follow a change, whichever failure has shown first.
+        held.as_ref().map_or(Ok(()), HeldDirectory::last_check)?;
+        outcome
+    }
+
+    async fn run(
+        self,
         mut signals: Signals,
         readiness: Readiness,
         end: impl Future<Output = ()>,
@@ -148,6 +161,10 @@ impl Running {
         self.shut_down().await
     }
 
+    fn held(&self) -> Option<HeldDirectory> {
+        self.watched.get()?.about.held.clone()
+    }
+
     fn on_stop(&self, reason: &StopReason) -> Failure {
         // The process ends before the tasks of self-repair see the stop.
         if let Some(watched) = self.watched.get().filter(|_| reason.retirement().is_some()) {
@@ -159,8 +176,9 @@ impl Running {
     /// Transfers the leadership, completes the requests of clients, lets the tasks of a service drain, flushes and stops.
     ///
     /// # Errors
-    /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then.
+    /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then. Also when the data directory has changed.
     pub async fn shut_down(self) -> Result<(), Failure> {
+        let held = self.held();
         let Self { node, closing, http, tasks, mut program_tasks, grace, .. } = self;
         drop(tasks);
         program_tasks.begin_shutdown();
@@ -184,6 +202,7 @@ impl Running {
         };
         let outcome = timeout(grace, orderly).await;
         drop(http);
+        held.as_ref().map_or(Ok(()), HeldDirectory::last_check)?;
         if outcome.is_err() {
             let message =
                 format!("the shutdown took longer than {grace:?}; no acknowledged write is lost");

@@ -8,12 +8,13 @@ use raft_core::{Identity, NodeId};
 use raft_server_node::{NodeBuilder, NodeHandle, Origin};
 use raft_server_port::{ClientApiMonitor, MemberAddresses, PortConfig};
 use raft_server_protocol::space::SpaceMonitor;
+use raft_storage::data_directory::{HeldDirectory, shown};
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use tokio::task::JoinSet;
 
 use super::console::NodeConsole;
-use super::directory::Prepared;
+use super::directory::{Prepared, within};
 use super::early_probes::answer_probes_of_clients;
 use super::node_start::{
     Connect, configure, load_certificate, quic_config, random_seed, start_node,
@@ -78,6 +79,8 @@ pub async fn start<M, P>(
     let http = serve_http(config, &tls, port_certificate.as_ref(), &watched).await?;
     let mut early_probes = answer_probes_of_clients(config, &tls, port_certificate.as_ref());
     let (Prepared { identity, builder, directory }, machine) = open_data.await?;
+    let held = directory.as_ref().map(|it| it.held.clone());
+    let config = &held.as_ref().map_or_else(|| config.clone(), |held| within(config, held));
 
     let mut quic = quic_config(config, identity, &tls);
     quic.network = tcp_fallback::network_at(quic.listen, &network, config);
@@ -126,7 +129,7 @@ pub async fn start<M, P>(
         events,
         history: RecentPoints::default(),
         round_trips: RoundTrips::default(),
-        about: about(config, identity, (tls, port_certificate)),
+        about: about(config, identity, held, (tls, port_certificate)),
     });
     let running = Running::new(config, node, watched, tasks);
     let running = Running { client, http, question, repaired, ..running };
@@ -209,13 +212,14 @@ fn log_start(
         client = %client.map_or_else(|| "off".to_owned(), |it| it.to_string()),
         http = %http.map_or_else(|| "off".to_owned(), |http| http.address.to_string()),
         memory_bytes = config.memory.bytes(),
-        data = %config.data_dir.display(), "started"
+        data = %shown(&config.data_dir).display(), "started"
     );
 }
 
 fn about(
     config: &Config,
     identity: Identity,
+    held: Option<HeldDirectory>,
     (certificate, etcd_certificate): (TlsIdentity, Option<PortCertificate>),
 ) -> About {
     let (members, data_dir) = (config.members.clone(), config.data_dir.clone());
@@ -225,6 +229,7 @@ fn about(
         identity,
         members,
         data_dir,
+        held,
         certificate,
         etcd_certificate,
         is_readiness_strict,

@@ -24,6 +24,7 @@ pub fn warnings(config: &Config) -> Vec<String> {
     let findings = [
         permissions::warning(&config.data_dir),
         ownership::problem(&config.data_dir),
+        missing_proc(),
         little_space(config),
         other_members(config),
         node_log::other_store(&config.data_dir.join(LOG_DIRECTORY), config.log_store),
@@ -65,6 +66,13 @@ pub fn little_space(config: &Config) -> Option<String> {
             ReadableBytes(free_bytes),
             ReadableBytes(reserve_bytes)
         )
+    })
+}
+
+fn missing_proc() -> Option<String> {
+    (cfg!(target_os = "linux") && !std::path::Path::new("/proc/self/fd").exists()).then(|| {
+        "a node reaches its files through /proc/self/fd, so a start here fails: mount /proc"
+            .to_owned()
     })
 }
 

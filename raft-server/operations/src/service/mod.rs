@@ -11,13 +11,14 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, OptionFuture};
 use raft_core::ports::{SnapshotReader, SnapshotStore, StateMachine, StorageFailure};
 use raft_core::{ClusterId, Identity, LogIndex, Term};
-use raft_server_node::BoxError;
+use raft_server_node::hosted::{Directories, Guarded};
 use raft_server_node::metrics::Page;
 use raft_server_node::typed::{Managed, RequestTypes, TypedHandle, Versioned, encode};
+use raft_server_node::{BoxError, HeldDirectory};
 use raft_server_port::{Action, Authorize, Port};
 use raft_server_protocol::program_name::PROGRAM;
 use raft_storage::FileSnapshotStore;
-use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage};
+use raft_storage::data_directory::{self, IdentityFile, IdentityRecord, Stage, shown_in};
 use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 
@@ -35,7 +36,7 @@ use crate::terminal::progress::ShownSource;
 
 type Handle<M> = TypedHandle<<M as Versioned>::Requests>;
 type Open<M> = dyn Fn(&Path) -> Result<M, BoxError> + Send + Sync;
-type Adjust<M> = dyn Fn(Handle<M>, &Path) -> Handle<M> + Send + Sync;
+type Adjust<M> = dyn Fn(Handle<M>, &HeldDirectory) -> Handle<M> + Send + Sync;
 type Task<R> = dyn Fn(Serving<R>) -> BoxFuture<'static, Result<(), BoxError>> + Send + Sync;
 type Configure<M> =
     dyn Fn(Service<M>, Option<&ProgramTable>) -> Result<Service<M>, FileError> + Send + Sync;
@@ -69,6 +70,9 @@ impl<M: Versioned> Service<M> {
     /// `open` gets the data directory, and returns the state machine. Commands such as `snapshot restore` also call it with
     /// other directories, so a machine keeps all its files there. The names `log`, `snapshots`, `store`, `recordings`,
     /// `restoring`, `self-repair`, `BOOTSTRAP_ONCE`, `IDENTITY` and `LOCK` are taken: give an engine with files of its own choice a subdirectory.
+    ///
+    /// On Linux the path leads through [an open handle](HeldDirectory) of the directory. It is valid as long as the node runs,
+    /// also for child processes. Do not store it, and do not use its parent.
     pub fn new(open: impl Fn(&Path) -> Result<M, BoxError> + Send + Sync + 'static) -> Self {
         Self {
             open: Arc::new(open),
@@ -107,9 +111,15 @@ impl<M: Versioned> Service<M> {
     where
         M::Requests: RequestTypes<Query = Q, Answer = A>,
     {
-        let adjust = move |handle: Handle<M>, directory: &Path| {
-            let (answer, directory) = (answer.clone(), directory.to_owned());
-            handle.queries_beside(threads_max, move |query| answer(&directory, query))
+        let adjust = move |handle: Handle<M>, held: &HeldDirectory| {
+            let (answer, held, path) = (answer.clone(), held.clone(), held.path_for_children());
+            // The query may open the engine by a path that it resolves, and would then answer from other data.
+            handle.queries_beside(threads_max, move |query| {
+                held.check_alone()?;
+                let answered = answer(&path, query);
+                held.check_alone()?;
+                answered.map_err(|it| shown_in(&StorageFailure::of(it).reason).into_owned().into())
+            })
         };
         Self { adjust: Arc::new(adjust), ..self }
     }
@@ -243,11 +253,12 @@ impl<M: Versioned> Service<M> {
         let open = async {
             let (mut node, machine) = Directory::open(&config, self.clone()).await?;
             node.builder = node.builder.managed(machine.cluster(config.cluster));
-            Ok((node, ()))
+            let held = node.directory.as_ref().expect("it has opened a directory").held.clone();
+            Ok((node, held))
         };
         let json = OptionFuture::from(config.listen_json.map(bind_json)).await.transpose()?;
-        let started = server::start(&config, around, open, |port, node, (), _| {
-            let machine = (self.adjust)(TypedHandle::new(node.clone()), &config.data_dir);
+        let started = server::start(&config, around, open, |port, node, held, _| {
+            let machine = (self.adjust)(TypedHandle::new(node.clone()), &held);
             let (roles, authorize) = (config.roles.clone(), self.authorize.clone());
             let opened = Port::typed_with_json(port, machine.clone(), roles, authorize, json);
             let (port, monitor) = opened.map_err(|error| client_api_failure(&error))?;
@@ -347,7 +358,11 @@ impl<M: Versioned> Service<M> {
     fn managed(&self, directory: &Path) -> Result<Managed<M>, BoxError> {
         let store = directory.join(STORE_DIRECTORY);
         data_directory::create(&store)?;
-        Ok(Managed::new((self.open)(directory)?)
+        // The engine may start programs.
+        let held = HeldDirectory::containing(directory);
+        let below = held
+            .and_then(|it| Some(it.path_for_children().join(directory.strip_prefix(&it).ok()?)));
+        Ok(Managed::new((self.open)(below.as_deref().unwrap_or(directory))?)
             .directory(store)
             .upgrade_on_command(self.upgrades_on_command))
     }
@@ -359,13 +374,14 @@ impl<M: Versioned> Storage for Service<M> {
 
     fn open(&self, data_dir: &Path, identity: Identity) -> Result<Managed<M>, Failure> {
         let (machine, mark) = (self.managed(data_dir).map_err(failure)?, mark(data_dir));
+        let machine = Guarded::new(machine, Directories::containing(data_dir));
         if !mark.path().exists() {
             let facts = PROGRAM.chosen().map(|name| ("program".to_owned(), name.to_owned()));
             let facts = facts.into_iter().collect();
             mark.write_record(&IdentityRecord { identity, stage: Stage::Ready, facts })
                 .map_err(failure)?;
         }
-        Ok(machine)
+        Ok(machine.into_inner())
     }
 
     fn applied(&self, data_dir: &Path, _: Identity) -> Result<LogIndex, Failure> {

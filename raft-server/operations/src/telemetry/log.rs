@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
+use raft_storage::data_directory::{shown_escaped_in, shown_in};
 use serde_json::{Value, json};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -30,10 +31,10 @@ pub fn start(config: &Config) -> Arc<LogLevel> {
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);
     let (outputs, failures) = Outputs::open(&config.log_outputs);
     match settings.format {
-        LogFormat::Text => filtered.with(lines.with_writer(Escaped(outputs, printable))).init(),
+        LogFormat::Text => filtered.with(lines.with_writer(Escaped(outputs, text_line))).init(),
         LogFormat::Json => {
             let escape: Escape =
-                if config.log_outputs.has_etcd_fields { with_etcd_fields } else { printable_json };
+                if config.log_outputs.has_etcd_fields { with_etcd_fields } else { json_line };
             filtered.with(lines.json().with_writer(Escaped(outputs, escape))).init();
         }
     }
@@ -50,16 +51,36 @@ pub fn logs_to_stderr(config: &Config) -> bool {
     config.log_outputs.places.contains(&LogPlace::Stderr)
 }
 
-/// As [`printable_json`], and repeats the time, the target and the message under the names that etcd has for them.
+/// A state machine logs the path that it was given, which leads through the handle of the data directory.
+fn text_line(line: &str) -> Cow<'_, str> {
+    match shown_in(line) {
+        Cow::Borrowed(line) => printable(line),
+        Cow::Owned(line) => printable(&line).into_owned().into(),
+    }
+}
+
+/// As [`text_line`], for JSON.
+fn json_line(line: &str) -> Cow<'_, str> {
+    let escape = |name: &str| {
+        let quoted = json!(name).to_string();
+        quoted[1..quoted.len() - 1].to_owned()
+    };
+    match shown_escaped_in(line, escape) {
+        Cow::Borrowed(line) => printable_json(line),
+        Cow::Owned(line) => printable_json(&line).into_owned().into(),
+    }
+}
+
+/// As [`json_line`], and repeats the time, the target and the message under the names that etcd has for them.
 fn with_etcd_fields(line: &str) -> Cow<'_, str> {
     let parsed = serde_json::from_str::<Value>(line).ok();
     let Some((parsed, open)) = parsed.zip(line.strip_suffix('}')) else {
-        return printable_json(line);
+        return json_line(line);
     };
     let message = json!(parsed["fields"]["message"].as_str().unwrap_or_default());
     let (time, target) = (&parsed["timestamp"], &parsed["target"]);
     let line = format!(r#"{open},"ts":{time},"caller":{target},"msg":{message}}}"#);
-    printable_json(&line).into_owned().into()
+    json_line(&line).into_owned().into()
 }
 
 /// The open outputs of the log.

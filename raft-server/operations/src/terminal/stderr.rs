@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::{self, Write};
 
 use raft_server_protocol::program_name::PROGRAM;
+use raft_storage::data_directory::shown_in;
 
 use super::printable::printable_lines;
 
@@ -15,5 +16,5 @@ pub fn note(message: impl fmt::Display) {
 /// Writes lines, with the control characters of others escaped. A reader that has closed the pipe changes
 /// nothing about the command: a failure to write is ignored.
 pub fn lines(text: impl fmt::Display) {
-    let _ = writeln!(io::stderr(), "{}", printable_lines(&text.to_string()));
+    let _ = writeln!(io::stderr(), "{}", printable_lines(&shown_in(&text.to_string())));
 }

@@ -15,6 +15,7 @@ use raft_server_protocol::commands;
 use raft_server_protocol::commands::{
     Command, FormatError, Outcome, Query, Revision, Rules, SessionSerial, StoreRefusal,
 };
+use raft_storage::data_directory::shown;
 
 use crate::access::Grants;
 use crate::apply::context::Context;
@@ -98,8 +99,8 @@ impl KvStateMachine {
         let path = database.path().to_owned();
         let (database, state) = Database::open(database, options)?;
         let files_format = snapshot::files_format(&path);
-        let store =
-            Store::of(database, state).map_err(|source| OpenError::Read { path, source })?;
+        let store = Store::of(database, state)
+            .map_err(|source| OpenError::Read { path: shown(&path), source })?;
         let rank = Rank::new(identity.node.get());
         let maintenance = Maintenance::start(&store.database, &rank).map_err(OpenError::Thread)?;
         Ok(Self {

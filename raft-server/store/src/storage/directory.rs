@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use raft_core::Identity;
 use raft_storage::Removals;
-use raft_storage::data_directory::DirectoryLock;
+use raft_storage::data_directory::{self, DirectoryLock, shown};
 
 use super::identity::{self, FIRST_DATABASE, POINTER_FILE};
 use crate::error::OpenError;
@@ -45,7 +45,9 @@ impl StoreDirectory {
         path: &Path,
         identity: &Identity,
     ) -> Result<(Self, OwnedDirectory), OpenError> {
-        let lock = Arc::new(identity::claim(path, identity)?);
+        let held = data_directory::hold(path)?;
+        // The lock keeps this path valid.
+        let (path, lock) = (held.path(), Arc::new(identity::claim(&held, identity)?));
         let current = current(path)?;
         // A snapshot that is restored next may need their space.
         remove_leftovers(path, &database_name(current))?;
@@ -168,7 +170,7 @@ impl Drop for OwnedDirectory {
 /// The number of the current database.
 fn current(path: &Path) -> Result<u64, OpenError> {
     let pointer = path.join(POINTER_FILE);
-    let damaged = |detail: String| OpenError::DamagedIdentity { path: pointer.clone(), detail };
+    let damaged = |detail: String| OpenError::DamagedIdentity { path: shown(&pointer), detail };
     let number = match fs::read_to_string(&pointer) {
         Ok(text) => {
             parse(&text).ok_or_else(|| damaged("its checksum does not match".to_owned()))?
@@ -196,7 +198,7 @@ fn remove_leftovers(path: &Path, current: &str) -> Result<(), OpenError> {
         let is_other_database = number_of(&name).is_some() && name != current;
         if is_other_database || name.starts_with(CAPTURE_PREFIX) {
             let path = path.join(name);
-            tracing::info!(target: TARGET, path = %path.display(), "removing what an earlier run left");
+            tracing::info!(target: TARGET, path = %shown(&path).display(), "removing what an earlier run left");
             fs::remove_dir_all(&path).map_err(file_error("remove", &path))?;
         }
     }
@@ -238,7 +240,7 @@ fn sync(path: &Path) -> Result<(), OpenError> {
 
 fn file_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError {
     let path = path.to_owned();
-    move |source| OpenError::File { operation, path, source }
+    move |source| OpenError::File { operation, path: shown(&path), source }
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use raft_core::Identity;
-use raft_storage::data_directory::{self, DirectoryError, DirectoryLock, IdentityFile, Stage};
+use raft_storage::data_directory::{
+    DirectoryError, DirectoryLock, HeldDirectory, IdentityFile, Stage, shown,
+};
 
 use crate::error::OpenError;
 
@@ -21,21 +23,23 @@ pub(crate) const FIRST_DATABASE: &str = "db";
 pub(crate) const POINTER_FILE: &str = "DATABASE";
 
 /// Locks a directory, and checks that it belongs to this node and has the supported format. An empty
-/// or missing directory becomes this node's.
+/// directory becomes this node's.
 ///
 /// A directory with another identity or format is not changed.
 ///
 /// # Errors
 /// When the directory belongs to another node, has another format, is in use, is damaged, or cannot
 /// be read or created.
-pub(crate) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLock, OpenError> {
+pub(crate) fn claim(
+    directory: &HeldDirectory,
+    expected: &Identity,
+) -> Result<DirectoryLock, OpenError> {
     // Before the lock is acquired, because that writes to the directory.
     check(directory, expected)?;
-    data_directory::create(directory)?;
-    let lock = DirectoryLock::acquire(directory)?;
+    let lock = DirectoryLock::acquire_for_store(directory)?;
     if !check(directory, expected)? {
         if [FIRST_DATABASE, POINTER_FILE].iter().any(|name| directory.join(name).exists()) {
-            let path = file(directory).path();
+            let path = shown(&file(directory).path());
             let detail = "it is missing, but there is a database".to_owned();
             return Err(OpenError::DamagedIdentity { path, detail });
         }
@@ -57,7 +61,7 @@ pub(crate) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenE
         None => Ok(false),
         Some((found, _)) if found == *expected => Ok(true),
         Some((found, _)) => {
-            Err(OpenError::OtherIdentity { path: file.path(), found, expected: *expected })
+            Err(OpenError::OtherIdentity { path: shown(&file.path()), found, expected: *expected })
         }
     }
 }

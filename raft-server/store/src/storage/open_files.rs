@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::sync::OnceLock;
 
 use raft_storage::DeletedFiles;
+use raft_storage::data_directory::HeldDirectory;
 use rocksdb::Options;
 use tokio::runtime::Handle;
 
@@ -21,15 +22,18 @@ struct Files {
     /// Of the family that was added. They own its compaction filter, to which RocksDB keeps only a pointer.
     added: OnceLock<Options>,
     _deleted: DeletedFiles,
+    /// RocksDB has the path through this handle.
+    _held: HeldDirectory,
     directory: OwnedDirectory,
 }
 
 impl OpenFiles {
-    pub(super) fn new(db: Db, directory: OwnedDirectory) -> Self {
+    pub(super) fn new(db: Db, held: HeldDirectory, directory: OwnedDirectory) -> Self {
         Self(Some(Files {
             db,
             added: OnceLock::new(),
-            _deleted: DeletedFiles::watch(directory.path()),
+            _deleted: DeletedFiles::watch(&held),
+            _held: held,
             directory,
         }))
     }
@@ -71,6 +75,7 @@ impl Drop for OpenFiles {
 mod tests {
     use std::sync::mpsc;
 
+    use raft_storage::data_directory::shown;
     use tokio::runtime::Builder;
 
     use crate::test_store::TestDatabase;
@@ -80,7 +85,7 @@ mod tests {
         let written = TestDatabase::new();
         written.write("key", 1);
         let (database, _directory) = written.into_parts();
-        let path = database.path().to_owned();
+        let path = shown(database.path());
         let table_files = || {
             let files = path.read_dir().unwrap().map(|it| it.unwrap().path());
             files.filter(|it| it.extension().is_some_and(|it| it == "sst")).count()
@@ -93,7 +98,7 @@ mod tests {
     #[test]
     fn replaced_database_is_not_closed_in_the_task_that_read_it_last() {
         let (database, _directory) = TestDatabase::new().into_parts();
-        let path = database.directory().path().to_owned();
+        let path = shown(database.directory().path());
         database.directory().remove_when_dropped();
         let runtime = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         let (release, held) = mpsc::channel::<()>();

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::call::{Call, Operation};
@@ -18,6 +18,8 @@ pub(super) struct Parser {
     /// The beginning of the call that a thread has not completed.
     unfinished: HashMap<String, String>,
     descriptors: HashMap<usize, Rc<OpenFile>>,
+    /// What each descriptor was opened for. A path may lead through it.
+    opened: HashMap<usize, PathBuf>,
 }
 
 /// What a descriptor shares with its duplicates.
@@ -76,6 +78,7 @@ impl Parser {
                 self.descriptors
                     .insert(result, Rc::new(OpenFile { position: Cell::new(0), appends, syncs }));
                 let (path, is_truncated) = (file(line.result)?, line.has("O_TRUNC"));
+                self.opened.insert(result, path.clone());
                 (is_truncated || line.has("O_CREAT"))
                     .then_some(Operation::Create { path, is_truncated })
             }
@@ -104,7 +107,7 @@ impl Parser {
                 let at = (!open.appends).then_some(at);
                 (result > 0).then_some(Operation::Write { path: line.file(0)?, at, bytes })
             }
-            _ => line.operation(),
+            _ => line.operation(&self.opened),
         }
     }
 
@@ -122,10 +125,11 @@ impl<'a> Line<'a> {
     }
 
     /// The operation of a call that does not depend on earlier ones.
-    fn operation(&self) -> Option<Operation> {
+    fn operation(&self, opened: &HashMap<usize, PathBuf>) -> Option<Operation> {
         use Operation::{CreateDirectory, Extend, Link, Remove, Rename, Resize, Unsupported};
+        let path = |number| self.path(number).map(|it| resolved(&it, opened).unwrap_or(it));
         Some(match self.name {
-            "truncate" => Resize { path: self.path(0)?, length: self.number(1)? },
+            "truncate" => Resize { path: path(0)?, length: self.number(1)? },
             "ftruncate" => Resize { path: self.file(0)?, length: self.number(1)? },
             "fallocate" => match *self.arguments.get(1)? {
                 "0" => Extend { path: self.file(0)?, length: self.number(2)? + self.number(3)? },
@@ -136,14 +140,12 @@ impl<'a> Line<'a> {
                 Unsupported { path: self.file(4)? }
             }
             "syncfs" => Unsupported { path: self.file(0)? },
-            "symlink" | "symlinkat" => Unsupported { path: self.path(1)? },
-            "renameat2" if self.has("RENAME_EXCHANGE") => Unsupported { path: self.path(1)? },
-            "rename" | "renameat" | "renameat2" => {
-                Rename { from: self.path(0)?, to: self.path(1)? }
-            }
-            "link" | "linkat" => Link { from: self.path(0)?, to: self.path(1)? },
-            "unlink" | "unlinkat" | "rmdir" => Remove { path: self.path(0)? },
-            "mkdir" | "mkdirat" => CreateDirectory { path: self.path(0)? },
+            "symlink" | "symlinkat" => Unsupported { path: path(1)? },
+            "renameat2" if self.has("RENAME_EXCHANGE") => Unsupported { path: path(1)? },
+            "rename" | "renameat" | "renameat2" => Rename { from: path(0)?, to: path(1)? },
+            "link" | "linkat" => Link { from: path(0)?, to: path(1)? },
+            "unlink" | "unlinkat" | "rmdir" => Remove { path: path(0)? },
+            "mkdir" | "mkdirat" => CreateDirectory { path: path(0)? },
             _ => return None,
         })
     }
@@ -168,6 +170,14 @@ impl<'a> Line<'a> {
         let directory = argument.checked_sub(1).and_then(|before| self.file(before));
         Some(directory.unwrap_or_default().join(path(text)))
     }
+}
+
+/// Where a path `/proc/PROCESS/fd/NUMBER/REST` leads.
+fn resolved(path: &Path, opened: &HashMap<usize, PathBuf>) -> Option<PathBuf> {
+    let mut parts = path.strip_prefix("/proc").ok()?.iter();
+    parts.nth(1).filter(|part| *part == "fd")?;
+    let directory = opened.get(&parts.next()?.to_str()?.parse().ok()?)?;
+    Some(directory.join(parts.as_path()))
 }
 
 /// The number that a text begins with; `None` for a negative one, which is an error.

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
-use raft_server_node::{HistoryId, Node, RepairState};
+use raft_server_node::{HeldDirectory, HistoryId, Node, NodeBuilder, RepairState};
 use raft_storage::new_identity;
 use raft_transport_quic::UdpNetwork;
 use tokio::task::JoinSet;
@@ -37,6 +37,8 @@ pub(super) async fn ask(config: &Config, history: HistoryId) -> Result<bool, Fai
     let mut quic = quic_config(config, identity, &load_certificate(config, &mut renewal)?);
     quic.network = tcp_fallback::network_at(quic.listen, &UdpNetwork::default(), config);
     let builder = configure(Node::builder().stand_in(history), config, identity, random_seed())?;
+    let data_dir = HeldDirectory::containing(&config.data_dir);
+    let builder = data_dir.into_iter().fold(builder, NodeBuilder::watch_directory);
     let (node, transport) = start_node(builder, config, quic, None).await?;
     let mut status = node.history();
     let asked = async {

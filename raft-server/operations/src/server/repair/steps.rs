@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_core::ReadableBytes;
 use raft_server_node::{NodeHandle, ProblemKind};
 use raft_server_protocol::space;
-use raft_storage::data_directory::{DirectoryError, DirectoryLock};
+use raft_storage::data_directory::{self, DirectoryError, DirectoryLock, shown};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -31,6 +31,8 @@ pub(in crate::server) fn note_damage(config: &Config, failure: Failure) -> Resul
     if !failure.is_damage() {
         return Err(failure);
     }
+    // Files that were deleted or exchanged under a running node are not damaged.
+    data_directory::check(&config.data_dir)?;
     let Some(note) = own_note(config) else {
         let cause = "self_repair has not recorded the history of this data, and so leaves it in place. It repairs the \
                      member once the directory is empty";
@@ -117,6 +119,7 @@ pub(in crate::server) async fn replace_damaged(
         note.is_agreed = true;
         note.write(data_dir)?;
     }
+    data_directory::check(data_dir)?;
     Aside::all_in(data_dir)
         .iter()
         .filter(|it| it.replaced_for().is_some())
@@ -130,7 +133,7 @@ pub(in crate::server) async fn replace_damaged(
         (successor.member, successor.run) = (predecessor.member, predecessor.run);
     }
     successor.write(data_dir).map_err(|error| open_failure(&error.into()))?;
-    tracing::warn!(target: TARGET, directory = %aside.path.display(), "the damaged data is set aside");
+    tracing::warn!(target: TARGET, directory = %shown(&aside.path).display(), "the damaged data is set aside");
     Note::of(&successor, note.history).write(data_dir)
 }
 
@@ -173,7 +176,7 @@ fn lack_of_room(config: &Config, kind: ProgramKind) -> io::Result<Option<String>
     Ok((free_bytes < needed_bytes).then(|| {
         format!(
             "the disk of {} has {} free, and a second copy of the data needs {} with the reserve",
-            data_dir.display(),
+            shown(data_dir).display(),
             ReadableBytes(free_bytes),
             ReadableBytes(needed_bytes)
         )

@@ -1,11 +1,12 @@
 //! What a running node with self-repair does in its data directory: it writes its history down, and deletes the data of its
 //! predecessors.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use raft_server_node::{HistoryId, NodeHandle, ProblemKind};
 use raft_server_protocol::space;
+use raft_storage::data_directory::{self, HeldDirectory, shown};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -26,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(30);
 pub(in crate::server) async fn keep_up(
     node: NodeHandle,
     record: NodeRecord,
-    data_dir: PathBuf,
+    data_dir: HeldDirectory,
     reserve_bytes: u64,
 ) {
     tokio::join!(
@@ -48,13 +49,13 @@ pub(in crate::server) fn forbid(data_dir: &Path) {
     }
 }
 
-async fn note_history(node: &NodeHandle, record: &NodeRecord, data_dir: &Path) {
+async fn note_history(node: &NodeHandle, record: &NodeRecord, data_dir: &HeldDirectory) {
     let (mut status, mut noted) = (node.history(), Note::read(data_dir).map(|it| it.history));
     // A successor may replay the identity from before a recovery first.
     while let Ok(Some(history)) =
         status.wait_for(|it| it.id.is_some() && it.id != noted).await.map(|it| it.id)
     {
-        let (note, data_dir) = (Note::of(record, history), data_dir.to_owned());
+        let (note, data_dir) = (Note::of(record, history), data_dir.clone());
         if let Ok(Err(error)) = spawn_blocking(move || note.write(&data_dir)).await {
             tracing::warn!(target: TARGET, %error, "self_repair cannot repair damage until it has recorded the history");
             sleep(RETRY_PAUSE).await;
@@ -64,9 +65,9 @@ async fn note_history(node: &NodeHandle, record: &NodeRecord, data_dir: &Path) {
     }
 }
 
-async fn delete_predecessors(node: &NodeHandle, data_dir: &Path, reserve_bytes: u64) {
+async fn delete_predecessors(node: &NodeHandle, data_dir: &HeldDirectory, reserve_bytes: u64) {
     loop {
-        let (history, data_dir) = (history_if_caught_up(node).await, data_dir.to_owned());
+        let (history, data_dir) = (history_if_caught_up(node).await, data_dir.clone());
         let pause = spawn_blocking(move || sweep(&data_dir, history, reserve_bytes)).await;
         let Ok(Some(pause)) = pause else { return };
         sleep(pause).await;
@@ -88,6 +89,8 @@ fn sweep(
     caught_up_with: Option<HistoryId>,
     reserve_bytes: u64,
 ) -> Option<Duration> {
+    // What the successor holds may be out of reach of the next start.
+    data_directory::check(data_dir).ok()?;
     let all = Aside::all_in(data_dir);
     let is_short = space::free_bytes(data_dir).is_ok_and(|it| it < reserve_bytes.saturating_mul(2));
     let mut pause = PAUSE;
@@ -106,13 +109,14 @@ fn sweep(
 }
 
 pub(super) fn delete(aside: &Aside) {
-    let directory = aside.path.display();
+    let path = shown(&aside.path);
+    let directory = path.display();
     match aside.delete() {
         Ok(None) => {
             tracing::info!(target: TARGET, %directory, "the damaged data of a predecessor is deleted")
         }
         Ok(Some(kept)) => {
-            tracing::warn!(target: TARGET, "{} keeps the files that were no data of the damaged node", kept.display());
+            tracing::warn!(target: TARGET, "{} keeps the files that were no data of the damaged node", shown(&kept).display());
         }
         Err(error) => {
             tracing::warn!(target: TARGET, %directory, %error, "damaged data cannot be deleted")

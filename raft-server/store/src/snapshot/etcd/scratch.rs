@@ -6,6 +6,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
 use raft_server_protocol::space;
+use raft_storage::data_directory::shown;
 
 use super::error::EtcdSnapshotError;
 
@@ -72,6 +73,6 @@ impl ScratchFile {
     }
 
     fn failure(&self, source: io::Error) -> EtcdSnapshotError {
-        EtcdSnapshotError::Scratch { path: self.path.clone(), source }
+        EtcdSnapshotError::Scratch { path: shown(&self.path), source }
     }
 }

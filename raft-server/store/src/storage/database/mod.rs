@@ -9,6 +9,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use raft_core::LogIndex;
 use raft_server_protocol::commands::Revision;
+use raft_storage::data_directory::{self, shown};
 use raft_storage::remove_incomplete_writes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
@@ -109,10 +110,9 @@ impl Database {
         directory: OwnedDirectory,
         options: &KvOptions,
     ) -> Result<(Self, State), OpenError> {
-        let path = directory.path();
-        if path.exists() {
-            remove_incomplete_writes(path)?;
-        }
+        let held = data_directory::hold(directory.path())?;
+        let path = held.path();
+        remove_incomplete_writes(path)?;
         let (memory, omitted_values) = (Memory::new(options), OmittedValues::default());
         let (options, mut families) = (database_options(options), column_families(&memory));
         // If the list cannot be read, the opening reports why.
@@ -132,7 +132,7 @@ impl Database {
         let mut unlogged = WriteOptions::default();
         unlogged.disable_wal(true);
         let database = Self {
-            db: OpenFiles::new(db, directory),
+            db: OpenFiles::new(db, held, directory),
             unlogged,
             in_memory,
             newest,
@@ -162,7 +162,7 @@ impl Database {
         let state = database
             .state(None)
             .and_then(|state| database.publish(state))
-            .map_err(|source| OpenError::Read { path: database.path().to_owned(), source })?;
+            .map_err(|source| OpenError::Read { path: shown(database.path()), source })?;
         Ok((database, state))
     }
 
@@ -465,7 +465,7 @@ impl Database {
 }
 
 fn open_error(path: &Path, source: rocksdb::Error) -> OpenError {
-    let path = path.to_owned();
+    let path = shown(path);
     let message = source.to_string();
     if message.contains("lock hold by current process") || message.contains("While lock file") {
         return OpenError::Locked { path };
