@@ -193,3 +193,21 @@ async fn host_explains_and_reloads_its_certificate_and_keeps_its_reserve() {
         host.shutdown().await;
     }
 }
+
+/// An engine creates its files there, with any mode.
+#[tokio::test]
+async fn directories_of_a_node_and_a_host_are_closed_to_other_users() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let site = Site::new();
+    for node in [1, 2] {
+        fs::create_dir(site.data(node)).unwrap();
+        fs::set_permissions(site.data(node), PermissionsExt::from_mode(0o755)).unwrap();
+    }
+    drop(site.builder(1, QuicOptions::default()));
+    GroupHost::over_quic_with(&site.data(2), &site.tls(2), ANY_PORT, QuicOptions::default())
+        .unwrap();
+    for node in [1, 2] {
+        assert_eq!(site.data(node).metadata().unwrap().permissions().mode() & 0o777, 0o700);
+    }
+}

@@ -58,6 +58,7 @@ impl<'a> StoreDirectory<'a> {
         opened.check_owner(identity)?;
         let lock = DirectoryLock::acquire_for_store(&held)?;
         let stage = opened.check_owner(identity)?;
+        data_directory::make_private(&held);
         Ok((held, lock, stage))
     }
 

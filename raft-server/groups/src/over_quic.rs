@@ -36,7 +36,7 @@ impl GroupHost {
     /// A builder that lacks only the [peers](GroupHostBuilder::peers). Needs the feature `quic`.
     ///
     /// The certificate names the cluster and the node, and is loaded again when its files change. The log and the snapshots are
-    /// files, in `log` and `snapshots` of `directory`; they are opened and locked now, and both leave
+    /// files, in `log` and `snapshots` of `directory`; they are opened and locked now, `directory` gets mode 0700, and both leave
     /// [a reserve](QuicOptions::reserve_bytes) on their disk. `listen` is bound at the start, for UDP and, if it is free, for the
     /// fallback to TCP; [`local_address`](Self::local_address) returns it.
     ///
@@ -54,6 +54,7 @@ impl GroupHost {
         let directory = data_directory::hold(directory)?;
         let (store, identity) =
             FileLogStore::open_host(directory.join("log"), cluster, node, quic.log)?;
+        data_directory::make_private(&directory);
         let path = directory.join("snapshots");
         let snapshots = FileSnapshotStores::open(&path, identity)?;
         let builder = Self::builder(identity).store(store).snapshots(snapshots);

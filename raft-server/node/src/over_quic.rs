@@ -20,7 +20,7 @@ impl Node {
     /// [`create_cluster`](NodeBuilder::create_cluster), a node with an empty directory waits until it is added. Needs the feature `quic`.
     ///
     /// The certificate names the cluster and the node, and is loaded again when its files change. The log and the
-    /// snapshots are files, in `log` and `snapshots` of `directory`; they are opened and locked now, and snapshots leave
+    /// snapshots are files, in `log` and `snapshots` of `directory`; they are opened and locked now, `directory` gets mode 0700, and snapshots leave
     /// [a reserve](QuicOptions::reserve_bytes) on their disk. `listen` is bound at the start, for UDP and, if it is free, for
     /// the fallback to TCP; [`NodeHandle::local_address`](crate::NodeHandle::local_address) returns it. For `settings` see
     /// [`Node::settings`].
@@ -39,6 +39,7 @@ impl Node {
         let directory = data_directory::hold(directory)?;
         let (store, identity) =
             FileLogStore::open_node(directory.join("log"), cluster, node, quic.log)?;
+        data_directory::make_private(&directory);
         quic.config.incarnation = Some(identity.incarnation);
         let path = directory.join("snapshots");
         let snapshots = SnapshotOptions::new(FileSnapshotStore::open(&path, identity)?)

@@ -154,6 +154,29 @@ fn member_sets_its_damaged_database_aside_and_repairs_itself() -> Result<(), Box
     Ok(())
 }
 
+/// SQLite creates its files for all users to read.
+#[test]
+fn database_is_only_opened_in_a_directory_that_is_closed_to_other_users() -> Result<(), BoxError> {
+    use std::os::unix::fs::{PermissionsExt, chown};
+
+    let site = Site::new()?;
+    let data_dir = site.root.path().join("1");
+    let open_to_all = || std::fs::set_permissions(&data_dir, PermissionsExt::from_mode(0o755));
+    std::fs::create_dir(&data_dir)?;
+    open_to_all()?;
+    drop(site.found()?);
+    assert_eq!(data_dir.metadata()?.permissions().mode() & 0o777, 0o700);
+
+    open_to_all()?;
+    std::fs::write(data_dir.join("of another user"), "")?;
+    if chown(data_dir.join("of another user"), Some(54_321), None).is_err() {
+        tidy::skip("only root can give a file to another user");
+        return Ok(());
+    }
+    assert_eq!(site.start(1, &[])?.child.wait(WAIT_MAX).and_then(|it| it.code()), Some(78));
+    Ok(())
+}
+
 /// SQLite resolves the path that it gets, so only the node's checks keep it from the volume.
 #[cfg(target_os = "linux")]
 #[test]

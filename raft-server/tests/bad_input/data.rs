@@ -191,6 +191,5 @@ fn check_warns_of_a_data_directory_that_other_users_can_access() {
     let directory = cluster.data_dir(1);
     assert!(!cluster.check(1, &[]).printed().contains("data directory"));
     std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)).unwrap();
-    let remedy = format!("chmod 700 {}", directory.display());
-    cluster.check(1, &[]).expect(0, &["warning: ", "data directory", "0750", &remedy]);
+    cluster.check(1, &[]).expect(0, &["warning: ", "data directory", "0750", "A start closes it"]);
 }

@@ -31,21 +31,30 @@ fn node_serves_probes_and_handles_signals_while_it_opens_its_data() {
 }
 
 #[test]
-fn data_directory_is_closed_to_other_users() {
+fn files_of_a_node_are_closed_to_other_users() {
     let mut cluster = Cluster::led(1);
     let data_dir = cluster.data_dir(1);
     let mode = || std::fs::metadata(&data_dir).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(), 0o700);
     cluster.stop();
-    let warning = "other users of this machine have access to the data directory";
-    assert!(!cluster.log(1).contains(warning), "{}", cluster.log(1));
 
-    std::fs::set_permissions(&data_dir, PermissionsExt::from_mode(0o750)).unwrap();
-    cluster.start(1);
+    // As after `mkdir`, or a start of an earlier release.
+    let log = cluster.path("node.log");
+    std::fs::write(&log, "").unwrap();
+    cluster.configure(1, &format!("log_outputs = [{log:?}]\n"));
+    let inner = ["log", "store", "snapshots", "recordings"].map(|name| data_dir.join(name));
+    for path in inner.iter().chain([&data_dir, &log]) {
+        std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
+    }
+    cluster.check(1, &[]).expect(0, &["0755. A start closes it", "node.log, and a start gives it"]);
+    cluster.start_with(1, false);
     cluster.elected();
     cluster.stop();
-    assert_eq!(mode(), 0o750, "the node does not change the mode");
-    assert!(cluster.log(1).contains(warning), "{}", cluster.log(1));
+    let recordings = inner[3].read_dir().unwrap().map(|it| it.unwrap().path());
+    let files = recordings.chain([log, data_dir.join("IDENTITY"), data_dir.clone()]);
+    for path in files.chain(inner) {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{path:?}");
+    }
 }
 
 /// As `faketime` does: its clock needs memory before the program begins, and the allocator of the program needs the

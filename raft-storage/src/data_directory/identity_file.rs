@@ -2,14 +2,14 @@
 
 use std::cmp::Ordering;
 use std::fmt::Display;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use raft_core::{GroupId, Identity, Incarnation, NodeId};
 
-use super::{DirectoryError, io_error, shown, sync_directory};
+use super::{DirectoryError, create_file, io_error, shown, sync_directory};
 
 const IDENTITY_FILE: &str = "IDENTITY";
 /// The name of the line before the checksum.
@@ -124,7 +124,7 @@ impl IdentityFile {
         let path = self.path();
         let draft = self.directory.join(format!("{IDENTITY_FILE}.new"));
         let write = || {
-            let mut file = File::create(&draft)?;
+            let mut file = create_file(&draft)?;
             file.write_all(self.render(record).as_bytes())?;
             file.sync_all()?;
             fs::rename(&draft, &path)

@@ -12,6 +12,7 @@ mod held;
 mod identity_file;
 mod names;
 mod open_stores;
+mod private;
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
@@ -28,6 +29,7 @@ pub use identity_file::{IdentityFile, IdentityRecord, Stage};
 pub use names::{shown, shown_escaped_in, shown_in};
 use open_stores::OpenStore;
 pub use open_stores::wait_until_closed;
+pub use private::{create_file, is_shared, make_private};
 
 /// The file that a [`DirectoryLock`] creates. It stays after the lock is released.
 pub const LOCK_FILE: &str = "LOCK";
@@ -54,7 +56,7 @@ impl DirectoryLock {
     /// [`DirectoryError::Locked`] if it is held, [`DirectoryError::Io`] if the file cannot be used.
     pub fn acquire(directory: &Path) -> Result<Self, DirectoryError> {
         let path = directory.join(LOCK_FILE);
-        let mut lock = Self::of_file(&path, OpenOptions::new().create(true).truncate(false))?;
+        let mut lock = Self::of_file(&path, private::file_options().create(true).truncate(false))?;
         let write_holder = |file: &mut File| {
             file.set_len(0)?;
             file.rewind()?;

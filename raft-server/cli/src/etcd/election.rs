@@ -253,7 +253,7 @@ impl Statement {
 
     /// Durable on return.
     fn write(&self, data_dir: &Path) -> io::Result<()> {
-        let mut file = File::create(data_dir.join(PROMISE_DRAFT))?;
+        let mut file = data_directory::create_file(&data_dir.join(PROMISE_DRAFT))?;
         file.write_all(&self.encode())?;
         file.sync_all()?;
         fs::rename(data_dir.join(PROMISE_DRAFT), data_dir.join(PROMISE))?;

@@ -34,6 +34,7 @@ pub(crate) struct RecordFile {
 impl RecordFile {
     pub(crate) fn within(directory: &Path) -> Self {
         let directory = data_directory::hold(directory).map_err(StorageFailure::of);
+        let directory = directory.inspect(|it| data_directory::make_private(it));
         let (file, index, record_bytes, outputs) = Default::default();
         Self { directory, file, index, record_bytes, outputs }
     }
@@ -65,7 +66,7 @@ impl RecordFile {
     pub(crate) fn replace(&mut self, index: LogIndex, record: &[u8]) -> Result<(), StorageFailure> {
         let directory = self.directory.clone()?;
         let draft = directory.join("sessions.new");
-        let written = File::create(&draft).and_then(|mut file| {
+        let written = data_directory::create_file(&draft).and_then(|mut file| {
             file.write_all(&frame(index, record))?;
             file.sync_all()?;
             fs::rename(&draft, directory.join(NAME))?;

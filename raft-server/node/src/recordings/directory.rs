@@ -1,12 +1,13 @@
 //! The saved recordings of a node: one file each, within a budget. Every function blocks.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use raft_core::recording::{Cause, Recording};
 use raft_core::{ClusterId, Term};
+use raft_storage::data_directory::{create_file, make_private};
 
 use super::options::RecordingOptions;
 
@@ -134,7 +135,8 @@ pub(super) fn save(
         if !directory.is_dir() {
             fs::create_dir(directory)?;
         }
-        let mut file = BufWriter::with_capacity(1 << 20, File::create(&incomplete)?);
+        make_private(directory);
+        let mut file = BufWriter::with_capacity(1 << 20, create_file(&incomplete)?);
         recording.write(|bytes| file.write_all(bytes))?;
         file.flush()?;
         fs::rename(&incomplete, &path)

@@ -92,7 +92,7 @@ impl<M: Versioned> Managed<M> {
     }
 
     /// Where a machine on disk has its file `sessions`. Keep that file together with the engine's files. The directory is
-    /// created and opened now, and the node [watches](NodeBuilder::watch_directory) it.
+    /// opened now and gets mode 0700, and the node [watches](NodeBuilder::watch_directory) it.
     #[must_use]
     pub fn directory(self, directory: impl Into<PathBuf>) -> Self {
         Self { file: M::IS_ON_DISK.then(|| RecordFile::within(&directory.into())), ..self }

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use raft_storage::data_directory::{HeldDirectory, shown};
+use raft_storage::data_directory::{HeldDirectory, make_private, shown};
 
 /// A directory for the files of captures and restores. Put it on the file system of the state machine and of
 /// the snapshot store, so that files can be linked. Its paths lead through a [`HeldDirectory`].
@@ -38,6 +38,7 @@ impl Scratch {
             fs::remove_dir_all(&directory).map_err(named)?;
         }
         fs::create_dir_all(&directory).map_err(named)?;
+        make_private(&directory);
         // An engine may move or empty the directory around it during a restore.
         let directory = HeldDirectory::open_apart(&directory).map_err(io::Error::other)?;
         Ok(Self { directory, paths: 0 })

@@ -120,7 +120,7 @@ settings! {
         cluster_id: String, "RAFT_SERVER_CLUSTER_ID", ClusterId, required, "32 hexadecimal digits";
         /// This node's id.
         node_id: u64, "RAFT_SERVER_NODE_ID", Number, required, "one of the ids in `members`";
-        /// The directory that holds the Raft log, the state machine and the snapshots. The node creates it with mode
+        /// The directory that holds the Raft log, the state machine and the snapshots. The node gives it mode
         /// 0700.
         data_dir: PathBuf, "RAFT_SERVER_DATA_DIR", Directory, required, "-";
         /// If the data directory is empty, start a new cluster that consists of `members`. Set this only for the first

@@ -20,7 +20,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Durable on return.
 pub(super) fn give(data_dir: &Path) -> Result<(), Failure> {
     data_directory::create(data_dir).map_err(|error| open_failure(&error.into()))?;
-    let created = File::create(data_dir.join(FILE)).and_then(|_| File::open(data_dir)?.sync_all());
+    let created = data_directory::create_file(&data_dir.join(FILE))
+        .and_then(|_| File::open(data_dir)?.sync_all());
     created.map_err(|error| failed("write", data_dir, &error))
 }
 

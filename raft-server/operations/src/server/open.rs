@@ -112,10 +112,11 @@ impl<M> Opened<M> {
             }
             write(&record, &config.data_dir)?;
         }
+        check_formats(storage, &config.data_dir, &record.identity)?;
+        data_directory::make_private(&config.data_dir);
         if let Some(warning) = permissions::warning(&config.data_dir) {
             tracing::warn!(target: TARGET, "{warning}");
         }
-        check_formats(storage, &config.data_dir, &record.identity)?;
         if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
             tracing::warn!(target: TARGET, "{warning}");
         }

@@ -81,6 +81,7 @@ pub fn create<T>(
     let held = held.map_err(|error| open_failure(&error.into()))?;
     let data_dir = held.path();
     let _lock = claim(data_dir)?;
+    data_directory::make_private(data_dir);
     kept.replaces(&[
         LOCK_FILE,
         DRAFT_DIRECTORY,

@@ -6,10 +6,11 @@ use raft_server_protocol::space;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::certificates::key_sizes;
-use crate::config::{Config, LogStoreKind};
+use crate::config::{Config, LogPlace, LogStoreKind};
 use crate::data::node_record::NodeRecord;
 use crate::data::{node_log, ownership, permissions};
 use crate::server::{LOG_DIRECTORY, MembersOf, difference};
+use crate::telemetry::log_file::is_open_to_all;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::start_conditions";
@@ -31,7 +32,7 @@ pub fn warnings(config: &Config) -> Vec<String> {
         few_open_files(),
         key_sizes::warning(config),
     ];
-    findings.into_iter().flatten().collect()
+    findings.into_iter().flatten().chain(open_log_files(config)).collect()
 }
 
 /// A volume on which a leader would refuse writes.
@@ -66,6 +67,19 @@ pub fn little_space(config: &Config) -> Option<String> {
             ReadableBytes(free_bytes),
             ReadableBytes(reserve_bytes)
         )
+    })
+}
+
+fn open_log_files(config: &Config) -> impl Iterator<Item = String> {
+    config.log_outputs.places.iter().filter_map(|place| {
+        let LogPlace::File(path) = place else { return None };
+        is_open_to_all(path).then(|| {
+            format!(
+                "every user can read the log file {}, and a start gives it mode 0600: for a program that collects it, give \
+                 the file that program's group and mode 0640",
+                path.display()
+            )
+        })
     })
 }
 

@@ -24,6 +24,7 @@ use tokio::net::TcpListener;
 
 use self::observed::ObservedService;
 use crate::config::{Config, FileError, ProgramKind, ProgramTable, decode_defaults};
+use crate::data::permissions;
 use crate::http::router;
 use crate::process::exit::{Exit, Failure};
 use crate::server::restore::{self, Beginning, ClusterIdRule, unusable};
@@ -373,6 +374,9 @@ impl<M: Versioned> Storage for Service<M> {
     type Machine = Managed<M>;
 
     fn open(&self, data_dir: &Path, identity: Identity) -> Result<Managed<M>, Failure> {
+        if M::IS_ON_DISK {
+            permissions::check_for_engine(data_dir)?;
+        }
         let (machine, mark) = (self.managed(data_dir).map_err(failure)?, mark(data_dir));
         let machine = Guarded::new(machine, Directories::containing(data_dir));
         if !mark.path().exists() {

@@ -2,13 +2,15 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use time::OffsetDateTime;
 
 use crate::config::LogRotation;
+
+const PRIVATE: u32 = 0o600;
 
 /// A file to which lines are appended.
 #[derive(Debug)]
@@ -22,11 +24,22 @@ pub(super) struct LogFile {
 
 impl LogFile {
     /// Opens or creates it. Only a regular file is rotated, and no link or device such as `/dev/stdout`.
+    ///
+    /// Lines name users and addresses, so only this user may read a new file. One that is open to all is closed, with its rotated
+    /// files. Access for the group alone stays: an operator has chosen it.
     pub(super) fn open(path: &Path, rotation: Option<LogRotation>) -> io::Result<Self> {
-        let file = File::options().append(true).create(true).open(path)?;
+        let file = File::options().append(true).create(true).mode(PRIVATE).open(path)?;
         let is_regular = fs::symlink_metadata(path)?.is_file();
         let (bytes, rotation) = (file.metadata()?.len(), rotation.filter(|_| is_regular));
-        Ok(Self { path: path.to_owned(), file, bytes, rotation })
+        let log = Self { path: path.to_owned(), file, bytes, rotation };
+        if is_regular {
+            let rotated = log.rotated_files().unwrap_or_default();
+            for path in rotated.iter().chain([&log.path]).filter(|it| is_open_to_all(it)) {
+                // The file may belong to another user, who has then chosen its mode.
+                let _ = fs::set_permissions(path, PermissionsExt::from_mode(PRIVATE));
+            }
+        }
+        Ok(log)
     }
 
     /// Appends a whole line.
@@ -105,6 +118,11 @@ impl LogFile {
     }
 }
 
+/// Whether a path names a regular file to which every user has access.
+pub(crate) fn is_open_to_all(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|it| it.is_file() && it.mode() & 0o007 != 0)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,6 +158,24 @@ mod tests {
         assert_eq!(files_after(Some(2), None), expected);
         assert_eq!(files_after(None, Some(DAY)), expected);
         assert_eq!(files_after(None, None).len(), 5);
+    }
+
+    #[test]
+    fn files_are_private_unless_an_operator_has_opened_them_to_a_group() {
+        let directory = tempfile::tempdir().unwrap();
+        let [path, rotated] =
+            ["a.log", "a-1970-01-03T00-00-00.000.log"].map(|it| directory.path().join(it));
+        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+        LogFile::open(&path, None).unwrap();
+        assert_eq!(mode(&path), 0o600);
+        fs::write(&rotated, "").unwrap();
+        for (before, after) in [(0o644, 0o600), (0o640, 0o640)] {
+            for path in [&path, &rotated] {
+                fs::set_permissions(path, PermissionsExt::from_mode(before)).unwrap();
+            }
+            LogFile::open(&path, None).unwrap();
+            assert_eq!([mode(&path), mode(&rotated)], [after; 2]);
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The log of a node.
 
 mod log;
-mod log_file;
+pub(crate) mod log_file;
 mod log_level;
 
 pub use log::{logs_to_stderr, start};

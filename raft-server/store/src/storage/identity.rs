@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::Identity;
 use raft_storage::data_directory::{
-    DirectoryError, DirectoryLock, HeldDirectory, IdentityFile, Stage, shown,
+    DirectoryError, DirectoryLock, HeldDirectory, IdentityFile, Stage, make_private, shown,
 };
 
 use crate::error::OpenError;
@@ -45,6 +45,7 @@ pub(crate) fn claim(
         }
         IdentityFile::new(directory, KIND, FIRST_FORMAT).write(expected, Stage::Ready)?;
     }
+    make_private(directory);
     Ok(lock)
 }
 
