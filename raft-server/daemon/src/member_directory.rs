@@ -113,7 +113,7 @@ fn write_number(path: &Path, number: u64) -> Result<(), Failure> {
     let parent = path.parent().unwrap_or(path);
     let write = || -> io::Result<()> {
         data_directory::create(parent).map_err(io::Error::other)?;
-        let mut file = data_directory::create_file(&draft)?;
+        let mut file = data_directory::create_file(draft.as_ref())?;
         writeln!(file, "{number:016x}\n{EXPLANATION}")?;
         file.sync_all()?;
         fs::rename(&draft, path)?;

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, OnceLock};
 
 use raft_core::ports::{
-    Inbox, MembershipVersions, PeerAddress, SnapshotOffer, SnapshotRefusal,
-    SnapshotResponse, Transport,
+    Inbox, MembershipVersions, PeerAddress, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
+    Transport,
 };
 use raft_core::{
     AppendEntries, Body, ClusterId, GroupId, Incarnation, InstallSnapshot, LogId, LogIndex,

@@ -1,5 +1,7 @@
 //! After a recovery from a survivor, one history serves.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use raft_core::MembershipChange::Remove;
 use raft_core::NodeId;
 use raft_server_node::{

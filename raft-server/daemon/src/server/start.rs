@@ -89,7 +89,8 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
             reports.serve(services.clone(), node.clone(), node.identity());
             Ok(((clients, etcd), address, monitor, Arc::new(ObservedStore(services.monitor()))))
         });
-    let (running, (clients, etcd)) = started.await?;
+    // The future is large, and every caller's would contain it.
+    let (running, (clients, etcd)) = Box::pin(started).await?;
     Ok(Server { node: running.node.clone(), clients, etcd, running, grace: config.shutdown_grace })
 }
 

@@ -246,7 +246,7 @@ impl Nodes {
         (config.raft, config.services) = (self.settings.clone(), self.services.clone());
         // Requests are timed in real time, so that reports of slow ones would make the runs of a seed differ.
         config.requests.slow_time = None;
-        let server = start(config, environment).await?;
+        let server = Box::pin(start(config, environment)).await?;
         tokio::spawn(watch(Arc::clone(&self.shared), node, server.node.clone()));
         tokio::spawn(count_snapshots(Arc::clone(&self.shared), server.node.events()));
         Ok(Process { reader, server, revision_at_start, runs: tokio::sync::watch::Sender::new(()) })

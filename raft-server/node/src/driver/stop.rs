@@ -71,9 +71,9 @@ impl Driver {
         if let Some(waiting) = &mut self.reviews.changing().waiting {
             waiting.return_to(&mut remaining);
         }
-        remaining.refuse_requests();
         // The check before the state machine is closed may find the cause of another failure.
         let changed = remaining.failure.take_if(|it| matches!(it, StopReason::DirectoryChanged(_)));
+        remaining.refuse_requests();
         let reason = match (changed.unwrap_or(reason), left_behind) {
             (StopReason::Shutdown, Some(thread)) => {
                 StopReason::ShutdownTimedOut { port: thread.port() }

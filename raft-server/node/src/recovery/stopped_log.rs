@@ -14,8 +14,8 @@ use super::plan::{Force, Objection, Part, Plan, check_reports};
 use super::report::TERMS_SKIPPED;
 use super::report::{PendingRecovery, Report};
 use super::tail::LogTail;
-use crate::history::{HistoryId, Origin, Retirement};
 use crate::history::record::Agreement;
+use crate::history::{HistoryId, Origin, Retirement};
 use crate::witness::MARKER;
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
