@@ -8,11 +8,9 @@ use raft_server::kv::messages::Code;
 use raft_server::kv::messages::etcd::{AuthenticateRequest, Empty, LeaseRequest};
 use raft_server_etcd_client::methods::{AUTHENTICATE, LEASE_KEEP_ALIVE, PUT, SNAPSHOT};
 use serde_json::json;
-use tokio::time::timeout;
 
 use super::connection::{put, rest};
 use super::nodes::{Nodes, bytes};
-use crate::process::poll::TIME_MAX;
 use crate::runtime::runtime;
 
 const SMALL_BUDGET: &str = "limit_identity_request_bytes = \"2MiB\"\n";
@@ -20,7 +18,7 @@ const SMALL_BUDGET: &str = "limit_identity_request_bytes = \"2MiB\"\n";
 /// The puts of one connection are more than its window, so those that wait must leave that to the others.
 #[test]
 fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
-    let nodes = Nodes::started_with(1, SMALL_BUDGET);
+    let nodes = Nodes::started_for_burst(1, SMALL_BUDGET);
     for connections in [1, 30] {
         runtime().block_on(async {
             let all = join_all((0..connections).map(|_| nodes.connect())).await;
@@ -31,7 +29,7 @@ fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
                     [70_000, 70_000, 70_000, 30_000, 1][number % 5],
                 )
             };
-            let puts = timeout(TIME_MAX, join_all((0..750).map(put))).await.unwrap();
+            let puts = join_all((0..750).map(put)).await;
             puts.into_iter().for_each(|put| drop(put.unwrap()));
         });
     }
@@ -39,10 +37,10 @@ fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
 
 #[test]
 fn burst_of_puts_in_json_waits_for_the_budget() {
-    let nodes = Nodes::started_with(1, SMALL_BUDGET);
+    let nodes = Nodes::started_for_burst(1, SMALL_BUDGET);
     let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(300_000)) });
     std::thread::scope(|scope| {
-        (0..30).for_each(|_| drop(scope.spawn(|| nodes.ok(1, "kv/put", &put))));
+        (0..30).for_each(|_| drop(scope.spawn(|| nodes.put_in_burst(1, &put))));
     });
 }
 
@@ -51,11 +49,11 @@ fn burst_of_puts_in_json_waits_for_the_budget() {
 fn puts_beyond_the_unapplied_bytes_are_all_served() {
     let limits = "limit_unapplied_bytes = \"128KiB\"\nlimit_command_bytes = \"100KiB\"\n\
         etcd_request_bytes_max = \"70KiB\"\n";
-    let nodes = &Nodes::started_with(3, limits);
+    let nodes = &Nodes::started_for_burst(3, limits);
     let put = &json!({ "key": bytes("a"), "value": bytes(&"v".repeat(60_000)) });
     for node in (1..=3).cycle().take(15) {
         std::thread::scope(|scope| {
-            (0..6).for_each(|_| drop(scope.spawn(move || nodes.ok(node, "kv/put", put))));
+            (0..6).for_each(|_| drop(scope.spawn(move || nodes.put_in_burst(node, put))));
         });
     }
 }
@@ -95,7 +93,7 @@ fn wait_for_the_budget_ends_at_the_deadline_of_the_caller() {
 
 #[test]
 fn burst_of_logins_waits() {
-    let nodes = Nodes::started(1);
+    let nodes = Nodes::started_for_burst(1, "");
     // With a low cost.
     let hash = bytes("$2a$04$......................LAtw7/ohmmBAhnXqmkuIz83Rl5Qdjhm");
     nodes.enable_with_root(&json!({ "name": "root", "hashedPassword": hash }));
@@ -109,7 +107,7 @@ fn burst_of_logins_waits() {
 
 #[test]
 fn keep_alives_and_snapshots_beyond_their_limits_wait() {
-    let nodes = Nodes::started_with(1, "limit_keep_alives = 4\n");
+    let nodes = Nodes::started_for_burst(1, "limit_keep_alives = 4\n");
     nodes.grant(1, 7);
     runtime().block_on(async {
         let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::http_text::{json_call, request};
 use crate::process::cluster::Cluster;
+use crate::process::operations::set_election_timeout;
 use crate::process::poll::{PATIENCE, until_blocking};
 
 pub(crate) struct Nodes {
@@ -39,6 +40,14 @@ impl Nodes {
         let mut nodes = Self::new(count, &format!("{PLAIN}{settings}"));
         nodes.cluster.start_all();
         nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
+        nodes
+    }
+
+    /// The same for a burst, whose last call waits for all others. A call may take two election timeouts,
+    /// so neither its deadline nor an election comes before the time limit of the test.
+    pub(crate) fn started_for_burst(count: usize, settings: &str) -> Self {
+        let nodes = Self::started_with(count, settings);
+        set_election_timeout(&nodes.cluster, "600s");
         nodes
     }
 
@@ -110,6 +119,14 @@ impl Nodes {
         let (status, response) = self.call(node, token, path, body).whole();
         assert_eq!(status, 200, "{path} {body}: {response}");
         response
+    }
+
+    /// Sends a put, and waits for its success for as long as the node does.
+    pub(crate) fn put_in_burst(&self, node: u64, put: &Value) {
+        let mut stream = TcpStream::connect(self.address(node)).unwrap();
+        stream.write_all(json_call("kv/put", "", &put.to_string()).as_bytes()).unwrap();
+        let (status, response) = Reply(BufReader::new(stream)).whole();
+        assert_eq!(status, 200, "{response}");
     }
 
     /// Sets a key, and returns the response.

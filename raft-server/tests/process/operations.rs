@@ -35,8 +35,14 @@ pub(super) fn pinned_leader(cluster: &Cluster) -> u64 {
 /// Raises the election timeout of all nodes, so that a busy machine causes no election and fails no transfer. In the
 /// configurations it would delay the first election too.
 pub(super) fn prevent_elections(cluster: &Cluster) {
+    set_election_timeout(cluster, "5s");
+}
+
+/// Returns when every node uses it.
+pub(crate) fn set_election_timeout(cluster: &Cluster, timeout: &str) {
     block_on(until_pinned(&cluster.client()));
-    until_equal(|| cluster.run(&["settings", "set", "election_timeout=5s"]).code, &Some(0));
+    let setting = format!("election_timeout={timeout}");
+    until_equal(|| cluster.run(&["settings", "set", &setting]).code, &Some(0));
     for node in cluster.ids() {
         let settings = || json_from(cluster, node, "/v1/status")["settings"].clone();
         until_true(
