@@ -321,6 +321,18 @@ async fn new_host_without_the_roles_of_its_peers_is_not_administered() {
 }
 
 #[tokio::test]
+async fn host_with_groups_that_opens_its_port_without_roles_is_not_administered() {
+    let mut site = Site::with_roles(2, |_| administering("guest")).await;
+    site.create(&[1], 0..1).await;
+    let described = HostPorts::new(&site.files("node/1"), ANY_PORT).http(ANY_PORT);
+    let reopened = described.open(site.host(1)).await.unwrap();
+    site.ports[0] = reopened;
+    site.page_with("/v1/overview", "it has joined without roles").await;
+    let failure = site.outcome(ADMIN, "resume 1").await.unwrap_err();
+    assert!(failure.contains("it has joined without roles"), "{failure}");
+}
+
+#[tokio::test]
 async fn request_for_a_group_is_not_sent_to_a_single_node() {
     let site = Site::new(1).await;
     site.create(&[1], 0..1).await;

@@ -17,13 +17,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct HostRoles {
     host: GroupHost,
     stated: StatedRoles,
-    /// Whether the host has begun without groups and without roles, and some peer has not said yet that it has no roles.
+    /// Whether the host has no roles, and some peer has not said yet that it has none. A host has no file that tells a restart
+    /// from a first start, so it joins at each start.
     is_joining: AtomicBool,
 }
 
 impl HostRoles {
     pub(super) fn new(host: GroupHost, roles: &[Role]) -> Self {
-        let is_joining = AtomicBool::new(roles.is_empty() && host.groups().is_empty());
+        let is_joining = AtomicBool::new(roles.is_empty());
         Self {
             host,
             stated: digest(roles).map_or(StatedRoles::None, StatedRoles::Digest),
