@@ -22,6 +22,7 @@ mod repairs;
 mod roles;
 mod search;
 mod standing;
+mod status_log;
 
 pub(crate) use introduction::hash;
 pub use introduction::{Occasion, has_other_token};
