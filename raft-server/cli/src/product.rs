@@ -23,7 +23,7 @@ impl Product for KeyValueServer {
     const ETCD: OpenEtcd = Some(verbs::open_etcd);
     const CHECK_ETCD_FILES: CheckFiles = |config| {
         let mut warnings = check_etcd_files(config)?;
-        warnings.extend(etcd::upgrade_warning(&config.data_dir));
+        warnings.extend(etcd::upgrade_warnings(&config.data_dir));
         Ok(warnings)
     };
     const CHECK_ETCD_CERTIFICATE: CheckFiles = check_etcd_certificate;

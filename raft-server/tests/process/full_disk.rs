@@ -16,7 +16,7 @@ use super::history::{Acknowledged, History};
 use super::keys::put_of;
 use super::namespace::own_namespace;
 use super::poll;
-use super::program::{finish, program};
+use super::program::{finish, program, shell};
 use crate::runtime::block_on;
 
 /// The size of the small disks. They hold the write-ahead log that RocksDB allocates in advance, about
@@ -328,4 +328,31 @@ async fn until_line_logged(cluster: &Cluster, node: u64, parts: &[&str]) {
     };
     let failure = || format!("node {node} does not log {parts:?}: {}", cluster.log(node));
     poll::until(is_logged, failure).await;
+}
+
+/// The members of a cluster have the same layout, so an upgrade would keep one after the other down.
+#[test]
+fn check_names_what_keeps_the_next_start_from_fencing_etcd() {
+    let name = "process::full_disk::check_names_what_keeps_the_next_start_from_fencing_etcd";
+    with_small_file_systems(name, |mounts| {
+        let (cluster, member) = (Cluster::led(1), mounts.join("a"));
+        std::os::unix::fs::symlink(&member, cluster.data_dir(1).join("member")).unwrap();
+        let check_after = |script: &str| {
+            finish(shell(script).current_dir(mounts)).success();
+            cluster.check(1, &[]).printed()
+        };
+        let printed = check_after("mkdir a/snap && touch a/snap/db");
+        assert!(printed.contains("db aside") && !printed.contains("cannot fence"), "{printed}");
+        for (script, obstacle) in [
+            ("mount --bind a/snap a/snap", "is a mount point"),
+            (
+                "umount a/snap && mount -t tmpfs -o size=16k tmpfs a && mkdir a/snap && touch a/snap/db",
+                "is full",
+            ),
+            ("mount -o remount,bind,ro a", "is not writable"),
+        ] {
+            let printed = check_after(script);
+            assert!(printed.contains("cannot fence") && printed.contains(obstacle), "{printed}");
+        }
+    });
 }

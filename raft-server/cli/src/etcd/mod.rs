@@ -23,4 +23,4 @@ mod witness;
 mod yaml;
 
 pub(crate) use command::{EtcdArgs, run};
-pub(crate) use fence::{UnfenceArgs, unfence, upgrade_warning};
+pub(crate) use fence::{UnfenceArgs, unfence, upgrade_warnings};
