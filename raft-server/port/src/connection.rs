@@ -8,6 +8,7 @@
 //! from the disk, or are the next to get it: they must not wait for a client that does not read.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -83,7 +84,7 @@ pub(super) async fn serve(
         exchanged = timeout(HELLO_TIMEOUT, exchange_hellos(connection, context, application, buffers)) => exchanged,
         () = stop_requested(&mut stop) => return Ok(()),
     };
-    let (hello, selected) = match exchanged {
+    let (hello, selected, stated) = match exchanged {
         Ok(Ok(Some(exchanged))) => exchanged,
         // A client connects to several nodes, and ends once one of them has responded.
         Ok(Err(error)) if error.is_lost() => return Ok(()),
@@ -92,9 +93,23 @@ pub(super) async fn serve(
         Err(_) => return Err(ConnectionError::HelloTimeout),
     };
     let address = connection.remote_address();
-    application
-        .serve(Accepted { identity, address, selected, connection, context, buffers, hello, stop })
-        .await
+    let recovery = until_further_recovery(selected.admin.clone().zip(stated));
+    let accepted =
+        Accepted { identity, address, selected, connection, context, buffers, hello, stop };
+    tokio::select! {
+        biased;
+        served = application.serve(accepted) => served,
+        () = recovery => Err(ConnectionError::Recovery),
+    }
+}
+
+/// Waits until the node knows of a recovery that it has not stated. A client learns of it only from a hello.
+async fn until_further_recovery(stated: Option<(Arc<Administration>, StatedHistory)>) {
+    let Some((admin, stated)) = stated else { return std::future::pending().await };
+    let mut history = admin.node.history();
+    // This handle keeps the sender.
+    let _ =
+        history.wait_for(|it| it.replaces.iter().any(|id| !stated.replaces.contains(&id.0))).await;
 }
 
 impl Accepted<'_> {
@@ -140,7 +155,7 @@ async fn exchange_hellos(
     context: &Context,
     application: &dyn Application,
     buffers: BufferSizes,
-) -> Result<Option<(Hello, Selected)>, ConnectionError> {
+) -> Result<Option<(Hello, Selected, Option<StatedHistory>)>, ConnectionError> {
     let Ok((mut send, mut receive)) = connection.accept_bi().await else { return Ok(None) };
     let mut reader = FrameReader::default();
     reader.limit(HELLO_BYTES_MAX);
@@ -160,6 +175,7 @@ async fn exchange_hellos(
     let mut out = Vec::new();
     let selected =
         context.subject.select(Extensions::selected_group::<ClientHello>(&frame), &context.config);
+    let mut stated = None;
     match (extensions, selected.group.map(GroupSelection::of)) {
         (_, Some(group)) => {
             write_frame(
@@ -170,7 +186,8 @@ async fn exchange_hellos(
         (Some(_), None) if Extensions::has_sessions::<ClientHello>(&frame) => {
             let hello = (&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS);
             let asked = selected.admin.as_ref().filter(|_| StatedHistory::is_requested(&frame));
-            let history = asked.map(|admin| (StatedHistory::MARK, stated_history(admin)));
+            stated = asked.map(|admin| stated_history(admin));
+            let history = stated.as_ref().map(|it| (StatedHistory::MARK, it));
             match (application.has_positions(), history) {
                 (true, Some(it)) => write_frame(&mut out, &(hello, Extensions::POSITIONS, it))?,
                 (true, None) => write_frame(&mut out, &(hello, Extensions::POSITIONS))?,
@@ -186,7 +203,7 @@ async fn exchange_hellos(
     // close.
     negotiate(&client_hello, &server_hello)?;
     reader.limit(REQUEST_BYTES_MAX);
-    Ok(Some(((send, receive, reader, extensions.unwrap_or_default()), selected)))
+    Ok(Some(((send, receive, reader, extensions.unwrap_or_default()), selected, stated)))
 }
 
 fn stated_history(admin: &Administration) -> StatedHistory {

@@ -53,6 +53,8 @@ pub enum ConnectionError {
     Certificate(String),
     #[error("this node has learned of the roles of its peers: connect again")]
     Roles,
+    #[error("this node has learned of a recovery: connect again")]
+    Recovery,
     #[error("the client does not read its responses")]
     WriteTimeout,
     #[error("the stream failed: {0}")]
@@ -82,7 +84,7 @@ impl ConnectionError {
             }
             Self::RequestTimeout { .. } | Self::WriteTimeout => CloseCode::Overloaded,
             Self::Certificate(_) => CloseCode::Certificate,
-            Self::Roles | Self::Read(_) | Self::Write(_) => CloseCode::Shutdown,
+            Self::Roles | Self::Recovery | Self::Read(_) | Self::Write(_) => CloseCode::Shutdown,
         }
     }
 }

@@ -74,6 +74,29 @@ fn client_that_has_used_the_recovered_cluster_refuses_the_old_one() {
     put(&client).unwrap_err();
 }
 
+/// The recovery lists a second member, which was not recovered.
+#[test]
+fn recovery_that_never_begins_keeps_no_client_from_the_old_members() {
+    let mut cluster = stopped(Cluster::led(3));
+    let report = cluster.path("report.json");
+    std::fs::write(&report, cluster.recover(2, &["--output=json"]).printed()).unwrap();
+    let report = format!("--report={}", report.display());
+    let members = format!("--members={},{}", cluster.member(1), cluster.member(2));
+    cluster.recover(1, &["--apply", "--force", &members, &report]).expect(0, &["applied."]);
+    cluster.start_with(1, false);
+    let runtime = runtime();
+    let _entered = runtime.enter();
+    let (client, first) = (cluster.client(), cluster.endpoint(1));
+    super::poll::until_blocking(
+        || runtime.block_on(client.status_of(&first)).ok(),
+        || "the recovered node does not answer".into(),
+    );
+
+    cluster.kill(1);
+    [2, 3].into_iter().for_each(|node| cluster.start_with(node, false));
+    runtime.block_on(client.put(put_of("a", "b"))).unwrap();
+}
+
 /// An operator rehearses a recovery with a copy of a member's data, and the copy has the members in its configuration.
 #[test]
 fn copy_that_is_recovered_at_another_address_stops_nobody() {

@@ -156,8 +156,13 @@ impl Own {
         }
     }
 
-    /// The histories that recoveries have replaced by that of this node, which may have no identity yet.
+    /// The histories that recoveries have replaced by that of this node, which may have no identity yet. A recovery that
+    /// needs other members has replaced nothing until they have committed it: it may never begin.
     pub(super) fn replaced_identities(&self) -> Vec<HistoryId> {
+        let is_alone = self.in_force.1.is_quorum(|voter| voter == self.description.node);
+        if !self.description.is_bound && !is_alone {
+            return Vec::new();
+        }
         let in_log = match &self.description.history {
             Some(history) => history.earlier.clone(),
             None => self.earlier_identities(),
