@@ -48,6 +48,7 @@ impl Rights {
         );
         if roles.is_empty() {
             reason += &format!(": without roles, only `{administrator}` and the members have it");
+            reason += ". The first role ends these defaults, so write roles for all clients";
         }
         Err(Refusal::Invalid { reason })
     }

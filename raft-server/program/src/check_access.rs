@@ -24,7 +24,8 @@ fn without_roles(config: &Config) -> Option<String> {
     (config.roles.is_empty() && names_clients(config) && !config.is_witness()).then(|| {
         format!(
             "there are no roles: every client may read and write, and only `{}` and the current members may administer, \
-             which includes backups and compaction; grant `administer` to any other client in [[roles]]",
+             which includes backups and compaction; grant `administer` to any other client in [[roles]], and for backups of \
+             keys also `read = [\"\"]`; the first role ends these defaults, so write roles for all clients",
             administrator::of(config)
         )
     })

@@ -133,7 +133,7 @@ fn password_that_release_0_1_2_has_emptied_admits_nobody_unlike_one_that_was_add
 #[test]
 fn signed_token_outlasts_a_restart_but_not_the_password() {
     let mut nodes =
-        Nodes::started_with(2, "auth_token = 'jwt,sign-method=ES256,priv-key=client.key'\n");
+        Nodes::started_with(2, "auth_token = 'jwt,sign-method=ES256,priv-key=node-1.key'\n");
     let [root, test] = enable(&nodes);
     nodes.cluster.kill(2);
     nodes.start_until_open(2);

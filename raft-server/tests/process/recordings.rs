@@ -68,7 +68,7 @@ fn only_administrators_get_a_recording_and_they_need_no_leader() {
     ];
     for (node, administers, setting, expected) in cases {
         let role = format!(
-            "roles = [{{ clients = [\"test\"], read = [\"\"], administer = {administers} }}]"
+            "roles = [{{ clients = [\"admin\"], read = [\"\"], administer = {administers} }}]"
         );
         cluster.configure(node, &format!("{role}\n{setting}\n"));
         cluster.start(node);

@@ -64,10 +64,8 @@ impl NodeBuilder {
     pub fn managed<M: Versioned>(self, machine: Managed<M>) -> Self {
         let directory = machine.file.as_ref().and_then(RecordFile::directory);
         let builder = directory.into_iter().fold(self, Self::watch_directory);
-        builder
-            .managed_through(Arc::clone(&machine.view))
-            .supports(SESSION_IDS, 1)
-            .state_machine(machine)
+        let builder = builder.managed_through(Arc::clone(&machine.view));
+        builder.supports(SESSION_IDS, 1).state_machine(machine)
     }
 }
 

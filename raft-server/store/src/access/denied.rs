@@ -33,7 +33,9 @@ pub struct Denied {
 }
 
 pub(super) const CONFIGURATION: &str = "in [[roles]] of the configuration of every node";
-pub(super) const NO_ROLES: &str = "in [[roles]] of the configuration of every node: without roles, only `admin` and the members have it";
+pub(super) const NO_ROLES: &str = "in [[roles]] of the configuration of every node: without roles, only `admin` and the members have it. \
+     The first role ends these defaults, so write roles for `admin` and all other clients too; a backup also needs \
+     `read = [\"\"]`";
 pub(super) const USERS: &str =
     "to the user with that name (`etcdctl user grant-role`): authentication is enabled";
 
