@@ -36,7 +36,13 @@ impl Backups {
         _: Empty,
     ) -> Result<impl Stream<Item = Result<SnapshotResponse, Error>> + Send + use<>, Error> {
         self.freshness.prepare_read(true).await?;
-        let authorized = self.permit_saving(caller).await?;
+        let (authorized, is_confirmed) = self.permit_and_confirm(caller).await?;
+        if !is_confirmed {
+            tracing::warn!(
+                target: TARGET,
+                "no leader has confirmed the snapshot for a client of etcd, so it may lack acknowledged writes"
+            );
+        }
         let place = Arc::clone(&self.snapshots).wait(1, Fit::Whole).await;
         let (parts, receiver) = mpsc::channel(1);
         let (backups, caller) = (Arc::clone(self), caller.clone());
@@ -67,11 +73,15 @@ impl Backups {
 
     /// Catches up if that is possible, and checks that a caller may save the state of this member.
     pub(crate) async fn permit_saving(&self, caller: &Caller) -> Result<Authorized, Error> {
-        if self.node.leadership().leader.is_some() {
-            // A member that cannot catch up may hold the last copy of the data.
-            let _ = self.readiness.read_barrier().await;
-        }
-        self.auth.permit(caller, may_save).await
+        self.permit_and_confirm(caller).await.map(|(authorized, _)| authorized)
+    }
+
+    /// Also returns whether a leader has confirmed that this member has every acknowledged write.
+    async fn permit_and_confirm(&self, caller: &Caller) -> Result<(Authorized, bool), Error> {
+        // A member that cannot catch up may hold the last copy of the data.
+        let is_confirmed =
+            self.node.leadership().leader.is_some() && self.readiness.read_barrier().await.is_ok();
+        Ok((self.auth.permit(caller, may_save).await?, is_confirmed))
     }
 
     /// etcd refuses a storage version above its own, and a rollback needs it to start. So only a cluster that is known
