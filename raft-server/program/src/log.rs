@@ -118,6 +118,10 @@ fn mark(mark: Option<&BrokenMark>) -> Value {
 
 fn mark_fixed(args: &LogArgs) -> Result<(), Failure> {
     let (data_dir, directory, _kept) = args.directory()?;
+    if node_log::identity_of(&directory).map_err(|error| open_failure(&error))?.is_none() {
+        let message = format!("{} holds no log: name the node's data_dir", directory.display());
+        return Err(Failure::new(Exit::Config, message));
+    }
     let fixed = node_log::mark_fixed(&directory).map_err(|error| open_failure(&error))?;
     if args.output == Format::Json {
         return print_json(&json!({ "fixed": mark(fixed.as_ref()) }));

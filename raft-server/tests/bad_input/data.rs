@@ -135,6 +135,14 @@ fn directory_that_is_not_writable_is_named() {
     serve(&cluster, &["--bootstrap", &flag]).expect(74, &["in-the-way", "Not a directory"]);
 }
 
+/// A mistyped path is no damage, which would call for a new disk.
+#[test]
+fn mark_fixed_names_a_directory_without_a_log() {
+    let directory = tempfile::tempdir().unwrap();
+    finish(program(&["log", "mark-fixed", "--data-dir"]).arg(directory.path()))
+        .expect(78, &["holds no log"]);
+}
+
 #[test]
 fn broken_mark_stays_until_an_operator_removes_it() {
     let mut cluster = with_data();
