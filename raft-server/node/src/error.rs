@@ -304,8 +304,8 @@ pub enum StartError {
     /// the two was lost or replaced.
     #[error(
         "the state machine has applied up to entry {applied}, but the log {}, and no snapshot \
-         connects the two: data of this node is lost, so move the rest away without deleting it, \
-         and replace the member",
+         connects the two: check that every volume of this node is mounted. Otherwise \
+         data of this node is lost, so move the rest away without deleting it, and replace the member",
         extent(*first, *last)
     )]
     Diverged {

@@ -200,9 +200,8 @@ fn member_exits_without_closing_its_database_when_a_volume_takes_its_place() -> 
     assert_eq!(node.child.wait(WAIT_MAX).and_then(|it| it.code()), Some(74));
     assert!(files.map(|name| std::fs::read(data_dir.join(name)).ok()) == before);
     assert!(before[1].as_ref().is_some_and(|log| !log.is_empty()));
-    let node = site.start(3, &[])?;
-    site.sql("INSERT INTO t VALUES (3)")?;
-    node.wait_for_change("VALUES (3)")
+    assert_eq!(Database::query(&data_dir, statement("SELECT a FROM t"))?.len(), 1);
+    Ok(())
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! Members whose volume arrives after their start.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
+
+use raft_transport_quic::tls::issuer::Template;
 
 use super::flags::Members;
 use crate::process::changed_directory::{assert_names_change, content, exchange};
 use crate::process::poll::until_contains;
+use crate::process::tls_files::write_certificate;
 
 /// Gives the volume to the running member, which must exit without a change to it.
 fn expect_exit_after_exchange(members: &mut Members) {
@@ -38,7 +42,16 @@ fn member_leaves_a_volume_alone_that_arrives_while_it_serves() {
 fn member_that_waits_for_its_cluster_exits_when_a_volume_arrives() {
     let mut members = Members::new(2);
     fs::create_dir(members.path("volume")).unwrap();
+    members.peer_scheme = "https";
+    let authority = Template::authority("ca").self_signed().unwrap();
+    write_certificate(&members.path("ca"), &authority);
+    let address: SocketAddr = members.peer_url(0).trim_start_matches("https://").parse().unwrap();
+    let host = address.ip().to_string();
+    let peer = Template::new("peer").names(&[&host]);
+    write_certificate(&members.path("peer"), &peer.signed_by(&authority).unwrap());
     let mut command = members.command(0);
+    command.args(["--peer-client-cert-auth", "--peer-trusted-ca-file=ca.pem"]);
+    command.args(["--peer-cert-file=peer.pem", "--peer-key-file=peer.key"]);
     command.arg(format!("--initial-cluster={}", members.list(&[0, 1])));
     members.spawn(0, command.env("RAFT_SERVER_SELF_REPAIR", "true"));
     until_contains(|| members.log(0), "log bootstrap --data-dir m0.etcd`");

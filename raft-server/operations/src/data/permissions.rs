@@ -14,18 +14,26 @@ const OF_OTHER_USERS: u32 = 0o077;
 /// Lets every user reach the files in a directory.
 const SEARCH_BY_ALL: u32 = 0o001;
 
-/// A warning if the directory exists and other users have access to it. It says what a start does about that.
+/// A warning before a start, if the directory exists and other users have access to it.
 pub fn warning(path: &Path) -> Option<String> {
-    let metadata = fs::metadata(path).ok().filter(Metadata::is_dir)?;
+    let metadata = open_directory(path)?;
     let may_change = geteuid().is_root() || geteuid().as_raw() == metadata.uid();
-    let result = if may_change && !is_shared(path) {
-        "A start closes it to them, so run a program that reads it as the node's user"
-    } else {
-        "A node cannot close it, and an engine of your own does not start in a directory that is open to all: give the node a \
-         directory that belongs to its user alone"
-    };
-    (metadata.mode() & OF_OTHER_USERS != 0)
-        .then(|| format!("{}. {result}", finding(path, &metadata)))
+    if !may_change || is_shared(path) {
+        return still_open(path);
+    }
+    let result = "A start closes it to them if the file system permits that, so run a program that reads it as the node's user";
+    Some(format!("{}. {result}", finding(path, &metadata)))
+}
+
+/// A warning about a directory that a start does not close to other users.
+pub(crate) fn still_open(path: &Path) -> Option<String> {
+    let result = "A node cannot close it, and an engine of your own does not start in a directory that is open to all: give the \
+                  node a directory that belongs to its user alone";
+    Some(format!("{}. {result}", finding(path, &open_directory(path)?)))
+}
+
+fn open_directory(path: &Path) -> Option<Metadata> {
+    fs::metadata(path).ok().filter(|it| it.is_dir() && it.mode() & OF_OTHER_USERS != 0)
 }
 
 /// Refuses a directory in which every user could read the files of an engine, whose modes the node does not choose. Its group

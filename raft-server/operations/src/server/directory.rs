@@ -168,8 +168,15 @@ pub(super) fn within(config: &Config, held: &HeldDirectory) -> Config {
 async fn hold(data_dir: &Path) -> Result<HeldDirectory, Failure> {
     let data_dir = data_dir.to_owned();
     let hold = move || {
-        data_directory::hold(&data_dir).map_err(|error| {
-            open_failure(&error.into()).because(ownership::cause_of_failure(&data_dir))
+        // An attempt to create what is there would only say that it exists.
+        let is_there = data_dir.symlink_metadata().is_ok();
+        let held =
+            if is_there { HeldDirectory::open(&data_dir) } else { data_directory::hold(&data_dir) };
+        held.map_err(|error| {
+            let is_dangling = data_dir.is_symlink() && !data_dir.exists();
+            let link = is_dangling.then(|| "it is a link to nothing: mount its volume".to_owned());
+            let cause = link.or_else(|| ownership::cause_of_failure(&data_dir));
+            open_failure(&error.into()).because(cause)
         })
     };
     tokio::task::spawn_blocking(hold).await.map_err(|error| {

@@ -114,7 +114,7 @@ impl<M> Opened<M> {
         }
         check_formats(storage, &config.data_dir, &record.identity)?;
         data_directory::make_private(&config.data_dir);
-        if let Some(warning) = permissions::warning(&config.data_dir) {
+        if let Some(warning) = permissions::still_open(&config.data_dir) {
             tracing::warn!(target: TARGET, "{warning}");
         }
         if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
@@ -260,7 +260,9 @@ fn find(config: &Config, kind: ProgramKind) -> Result<Option<NodeRecord>, Failur
             Ok(Some(record))
         }
         (Some(record), Some(_)) => Ok(Some(record)),
-        (Some(_), None) => Err(damaged(log_dir, "the log is missing")),
+        (Some(_), None) => {
+            Err(damaged(log_dir, "the log is missing (if its volume is not mounted, mount that)"))
+        }
         // The directory of `Node::over_quic_with`.
         (None, Some(identity))
             if kind == ProgramKind::Typed && !data_dir.join(STORE_DIRECTORY).exists() =>
