@@ -30,6 +30,9 @@ impl HostInsight for Advice {
         let lost =
             "this member has lost its data, and the cluster waits for the earlier data directory";
         let outside = "this node is not a member: it was removed, or is not added yet; stop it";
+        let founder = format!(
+            "; a founder of a cluster that has never had a leader needs `{PROGRAM} log bootstrap`"
+        );
         Some(match (self, exclusion) {
             (Self::Native | Self::Witness, Exclusion::DataLost { node, incarnation }) => format!(
                 "{lost}: run `{PROGRAM} members replace {node} --incarnation {incarnation}`, then `{PROGRAM} \
@@ -37,10 +40,11 @@ impl HostInsight for Advice {
                  that has kept it"
             ),
             (Self::Native, Exclusion::NotAMember { node }) => {
-                format!("{outside}, or run `{PROGRAM} members add {node}=PEER/CLIENT`")
+                format!("{outside}, or run `{PROGRAM} members add {node}=PEER/CLIENT`{founder}")
             }
             (Self::Witness, Exclusion::NotAMember { node }) => {
-                format!("{outside}, or run `{PROGRAM} members add {node}=PEER/CLIENT --witness`")
+                let add = format!("`{PROGRAM} members add {node}=PEER/CLIENT --witness`");
+                format!("{outside}, or run {add}{founder}")
             }
             (Self::Etcd, Exclusion::DataLost { node, .. }) => format!(
                 "{lost}: run `etcdctl member remove {:x}` and `etcdctl member add`, and start it as that command \
@@ -65,6 +69,8 @@ mod tests {
 
     #[test]
     fn advice_names_the_commands_that_the_operator_has() {
+        let outside = HostFinding::Excluded(Exclusion::NotAMember { node: NodeId(3) });
+        assert!(Advice::Native.reword(&outside).unwrap().contains("`raft-server log bootstrap`"));
         let (node, incarnation) = (NodeId(26), Incarnation(9));
         for (exclusion, native, etcd) in [
             (
