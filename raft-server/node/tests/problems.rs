@@ -67,6 +67,25 @@ async fn voter_that_has_lost_its_disk_is_a_problem_until_it_is_replaced() {
     }
 }
 
+/// It has started once before its volume was mounted. To replace it would discard good data.
+#[tokio::test(start_paused = true)]
+async fn voter_that_returns_with_its_disk_is_no_problem_any_more() {
+    let mut site = led_site(&[1, 2, 3], None).await;
+    site.stop(&[3]).await;
+    let disk = site.disks.remove(&3).unwrap();
+    site.start(3, |it| it).await;
+    sleep(LONG).await;
+    assert_eq!(found(&site, 1).await, [(ProblemKind::VoterLostData, Some(3))]);
+
+    site.stop(&[3]).await;
+    site.disks.insert(3, disk);
+    site.start(3, |it| it).await;
+    sleep(LONG).await;
+    for at in 1..=3 {
+        assert_eq!(found(&site, at).await, [], "at {at}");
+    }
+}
+
 /// A learner never campaigns, so its core keeps the leader that it knew.
 #[tokio::test(start_paused = true)]
 async fn learner_that_is_cut_off_has_a_problem_and_is_not_ready_for_ever() {

@@ -108,6 +108,8 @@ impl Gate {
 
     /// The incarnations with which this member has introduced itself after the one that the membership pins. A predecessor
     /// is pinned in its own log. So a lower number that is not pinned there is that of a successor whose clock was early.
+    ///
+    /// An incarnation no longer counts once the pinned one has returned, as after a start without the volume.
     pub(super) fn successors(
         &self,
         node: NodeId,
@@ -115,7 +117,11 @@ impl Gate {
         members: &Membership,
     ) -> impl Iterator<Item = Incarnation> {
         let pinned = members.incarnation(node);
-        self.introduced().filter_map(move |(Introduction { sender, .. }, _)| {
+        let is_pinned =
+            |peer: &&Peer| peer.introduced().map(|it| it.0.sender.incarnation) == pinned;
+        let returned_at = self.get(node).filter(is_pinned).map(|peer| peer.heard_at);
+        let later = self.0.iter().filter(move |peer| Some(peer.heard_at) >= returned_at);
+        later.filter_map(Peer::introduced).filter_map(move |(Introduction { sender, .. }, _)| {
             let (pinned, own) = (pinned?, sender.incarnation);
             let succeeds = pinned < own || pinned != own && !sender.is_pinned;
             ((sender.cluster, sender.node) == (cluster, node) && succeeds).then_some(own)
