@@ -5,7 +5,7 @@
 set -euo pipefail
 source scripts/debian.sh
 
-# The bounds by the entries in a batch, 1 to 3 % above the counts on the reference platform, which is CI's.
+# The bounds by the entries in a batch, at most 3 % above the counts on the reference platform, which is CI's.
 bounds=([1]=15500 [64]=60800)
 reference="rustc 1.95, x86_64-unknown-linux-gnu, glibc 2.36"
 # Another compiler, architecture or C library has other counts. There only a gross regression fails.

@@ -130,7 +130,8 @@ impl ElectionTiming {
 
 /// How many different priorities above that of this node the voters have, three at most.
 fn higher_priorities(membership: &Membership, node: NodeId) -> u32 {
-    if membership.nodes.is_empty() {
+    // A follower asks at each append, and few clusters have priorities.
+    if membership.nodes.values().all(|info| info.priority == Priority::DEFAULT) {
         return 0;
     }
     let own = membership.priority(node);
