@@ -157,7 +157,7 @@ pub enum StoreError {
 /// a stalled disk ([`Settings::storage_stall_timeout`](crate::Settings::storage_stall_timeout)). Readers
 /// made by [`LogStore::reader`] may be used on other threads at the same time.
 pub trait LogStore: Send + 'static {
-    /// Reads the contents. Called once, before any other method.
+    /// Reads the contents. Called once, before any other method but [`LogStore::directory`].
     ///
     /// # Errors
     /// When the disk fails or the contents contradict each other.
@@ -189,8 +189,8 @@ pub trait LogStore: Send + 'static {
     /// When the disk fails, or `up_to` is after the last entry.
     fn compact(&mut self, up_to: LogId) -> Result<(), StoreError>;
 
-    /// The directory of the store's files, if it has any. A witness and a host of many groups watch the free space
-    /// there, and keep a file named `RESERVE` in it.
+    /// The directory of the store's files, if it has any. A node stops when it is covered, replaced or deleted. A witness
+    /// and a host of many groups watch the free space there, and keep a file named `RESERVE` in it.
     fn directory(&self) -> Option<&str>;
 
     /// Frees disk space that the store keeps only for speed. A witness and a host of many groups call this after each
