@@ -71,6 +71,12 @@ fn client_that_has_used_the_recovered_cluster_refuses_the_old_one() {
     cluster.kill(1);
     [2, 3].into_iter().for_each(|node| cluster.start_with(node, false));
     put(&cluster.client_with_timeout(PATIENCE)).unwrap();
+    let second = cluster.endpoint(2);
+    let refusal = || runtime.block_on(client.status_of(&second)).err().map(|it| it.to_string());
+    super::poll::until_true(
+        || refusal().is_some_and(|it| it.contains("a recovery has replaced")),
+        || format!("node 2 is not refused: {:?}", refusal()),
+    );
     put(&client).unwrap_err();
 }
 
